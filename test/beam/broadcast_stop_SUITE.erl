@@ -10,7 +10,8 @@
 -define(BYTES, 100_000).
 
 cases() ->
-    [stop_of_the_vm_waits, sigterm_waits_after_the_companion_has_left, stop_of_an_application_waits,
+    [stop_of_the_vm_waits, sigterm_waits_after_the_companion_has_left,
+     stop_of_an_application_leaves_the_queue,
      stop_ignores_later_broadcasts, stops_give_up_once_and_count, empty_queue_delays_no_stop,
      queue_outlasts_a_restart, lost_connection_releases_the_senders].
 
@@ -38,12 +39,15 @@ sigterm_waits_after_the_companion_has_left(Config) ->
     resume_later(Vm, Hung),
     await_numbers(Hung, Far, ?COUNT).
 
-stop_of_an_application_waits(Config) ->
+stop_of_an_application_leaves_the_queue(Config) ->
     [Vm, Hung] = cluster(Config, [#{}, plain]),
     Companion = move_into_application(Vm),
     Far = fill(Vm, Hung),
-    rcall(Vm, erlang, spawn, [fun() -> ok = application:stop(job), halt() end]),
+    Log = log_to_file(Config, Vm),
+    ok = remora_ct:rcall(Vm, application, stop, [job], ?WAIT),
     shim_ct:gone(Companion),
+    ?assertEqual(0, logged_count(Log)), % A stop that waited would have given up.
+    rcall(Vm, erlang, spawn, [fun() -> _ = remora:stop(), halt() end]),
     resume_later(Vm, Hung),
     await_numbers(Hung, Far, ?COUNT).
 

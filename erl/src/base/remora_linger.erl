@@ -3,18 +3,20 @@
 %%% The server that holds them outlives remora and the application that started it. Two of these
 %%% processes live as long as the server, and wait for its queues when their supervisor stops them:
 %%%
-%%%   remora   is the last to stop in remora's own tree, so the companion has left by then.
+%%%   remora   is the last to stop in remora's own tree. It waits only for a moment, because that
+%%%            stop may be the first half of a restart.
 %%%   vm       is a child of `kernel_sup'. OTP stops that after all other applications, and its
-%%%            newest children before the connections and the logger. A Gleam `main' has only this.
+%%%            newest children before the connections and the logger.
 %%% @private
 -module(remora_linger).
 -behaviour(gen_server).
 
--export([start_link/1, await_vm_stop/1, shutdown_ms/0]).
+-export([start_link/1, await_vm_stop/1, flush/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(LIMIT_MS, 20_000).
 -define(REPORT_MS, 2_000).
+-define(MOMENT_MS, 1_000).
 
 -type state() :: {Stops :: remora | vm, Server :: pid()}.
 
@@ -29,14 +31,17 @@ start_link(Server) ->
 await_vm_stop(Server) ->
     Child = #{id => {?MODULE, Server, whereis(net_kernel)},
               start => {gen_server, start_link, [?MODULE, {vm, Server}, []]},
-              restart => temporary, shutdown => shutdown_ms(), modules => [?MODULE]},
+              restart => temporary, shutdown => ?LIMIT_MS + ?REPORT_MS, modules => [?MODULE]},
     try supervisor:start_child(kernel_sup, Child) of
         _ -> ok
     catch exit:{_, {gen_server, call, _}} -> ok % It has stopped already.
     end.
 
--spec shutdown_ms() -> pos_integer().
-shutdown_ms() -> ?LIMIT_MS + ?REPORT_MS.
+%% @doc Waits after an explicit stop of remora, whose caller may halt the VM next.
+-spec flush(Server :: atom()) -> ok.
+flush(Server) ->
+    _ = flush(remora, Server),
+    ok.
 
 -spec init(state()) -> {ok, state()} | ignore.
 init({Stops, Server} = State) ->
@@ -59,27 +64,24 @@ handle_info(_Other, State) -> {noreply, State}.
 
 -spec terminate(term(), state()) -> ok.
 terminate(shutdown, {remora, Server}) ->
-    _ = is_last_chance() andalso flush(remora, Server),
-    ok;
+    gen_server:cast(Server, stand_in_stops),
+    receive {'DOWN', _, process, Server, _} -> ok
+    after ?MOMENT_MS -> ok
+    end;
 terminate(shutdown, {vm, Server}) ->
     lists:foreach(fun close/1, flush(vm, Server));
 terminate(_Reason, _State) ->
     ok.
 
-%% The VM may halt after remora has stopped. A stop of the VM waits later instead, which delays no
-%% other application, and a supervisor that was killed is about to be restarted.
--spec is_last_chance() -> boolean().
-is_last_chance() -> is_pid(whereis(remora_sup)) andalso not remora_state:is_vm_stopping().
-
 %% Returns the nodes that have not confirmed their broadcasts in time.
--spec flush(remora | vm, pid()) -> [node()].
+-spec flush(remora | vm, pid() | atom()) -> [node()].
 flush(Stops, Server) ->
     case call(Server, {flush, Stops, ?LIMIT_MS}) of
         gone -> [];
         Nodes -> Nodes
     end.
 
--spec call(pid(), term()) -> term() | gone.
+-spec call(pid() | atom(), term()) -> term() | gone.
 call(Server, Request) ->
     try gen_server:call(Server, Request, infinity)
     catch exit:{_, {gen_server, call, _}} -> gone

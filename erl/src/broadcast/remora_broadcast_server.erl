@@ -140,12 +140,14 @@ handle_call(stand_in, {Pid, _}, #state{stop = Stop} = State) ->
         given_up -> {reply, ok, Next#state{stop = none}};
         _ -> {reply, ok, Next}
     end;
-handle_call({flush, remora, Ms}, From, State) -> flush(From, Ms, State#state{stand_in = none});
+handle_call({flush, remora, Ms}, From, State) -> flush(From, Ms, State);
 handle_call({flush, vm, Ms}, From, State) -> flush(From, Ms, State#state{is_closed = true});
 handle_call({start_gauge, Node}, _, State) -> {reply, remora_broadcast_gauge:start_link(Node), State};
 handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
 
--spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+-spec handle_cast(term(), #state{}) -> next().
+handle_cast(stand_in_stops, State) ->
+    continue(State#state{stand_in = none});
 %% The VM is about to exit, so this broadcast must not be confirmed. Its sender waits until then.
 handle_cast({send, _, _, _}, #state{is_closed = true} = State) ->
     {noreply, State};

@@ -115,7 +115,7 @@ reason(Reason) -> Reason.
 %% As its parent would, whoever we are.
 end_sup(Sup) ->
     true = unlink(Sup),
-    try gen_server:stop(Sup, shutdown, ?STOP_MS + remora_linger:shutdown_ms())
+    try gen_server:stop(Sup, shutdown, ?STOP_MS)
     catch exit:_ -> true = exit(Sup, kill)
     end,
     receive {'EXIT', Sup, _} -> ok
@@ -131,11 +131,15 @@ child_spec(Options) ->
 -spec stop() -> ok | {error, not_running}.
 stop() ->
     case whereis(?MODULE) of
-        undefined -> ok = remora_table_heir:finish(), {error, not_running};
+        undefined ->
+            ok = remora_linger:flush(remora_broadcast_server),
+            ok = remora_table_heir:finish(),
+            {error, not_running};
         Sup ->
             _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
             remora_presence:down(stopped),
             end_sup(Sup),
+            ok = remora_linger:flush(remora_broadcast_server),
             remora_table_heir:finish()
     end.
 

@@ -23,8 +23,7 @@ set_gateway(Companion) ->
 init({Restarts, Seconds}) ->
     %% It stops last, because it may wait for a slow node.
     Broadcasts = #{id => remora_broadcast_server,
-                   start => {remora_broadcast_server, start_link, []},
-                   shutdown => remora_linger:shutdown_ms(), modules => [remora_linger]},
+                   start => {remora_broadcast_server, start_link, []}, modules => [remora_linger]},
     Others = [remora_runner, remora_subscribers, remora_store, remora_member_poll,
               remora_kept_poll],
     {ok, {#{strategy => one_for_one, intensity => Restarts, period => Seconds},
