@@ -1,5 +1,6 @@
 #!/bin/sh
-# programs.sh PART: runs a part of the last release's programs, unchanged, on today's product. build.sh must have run.
+# programs.sh PART: runs a part of the last release's programs on today's product. build.sh must have run.
+# Only the upgrade steps in user_tree.sh change them.
 # Ends with `N passed, N failed`.
 #
 #   examples   erl/examples, which must print what that release's own test expected

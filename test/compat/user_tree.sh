@@ -11,3 +11,7 @@ set -- README.md erl/README.md erl/doc cnode/doc erl/examples test/examples test
 "$root/test/support/copy_tree.sh" "$tree"
 (cd "$tree" && rm -rf "$@")
 git -C "$root" archive "$last_release" "$@" | tar -x -C "$tree"
+
+# The chat expects a verdict to free a login at once, so it takes the changelog's upgrade step: a short `grace`.
+sed -i 's/^  scope.new("logins", codec.string, codec.nil())$/& |> scope.with_grace(0)/' \
+  "$tree/erl/examples/chat/src/chat/session.gleam" "$tree/erl/doc/chat.md"

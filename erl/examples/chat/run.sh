@@ -91,8 +91,9 @@ echo "it resumes: cyd has missed no line, and is listed again"
 pause c "$stalled"
 await lists a "ann, ben"
 await lists b "ann, ben"
-enter b "/login cyd lobby"
-await lists b "ann, cyd"
+# The old login stays for the scope's grace period.
+takes_over() { lists b "ann, cyd" || { enter b "/login cyd lobby" && sleep 1 && false; }; }
+await takes_over
 echo "it stalls again, and cyd logs in on another node"
 resume
 await grep -aq "^closed: .*NameConflict" c
