@@ -251,7 +251,7 @@ remora_chaos(seed ci 60 --seed 1 --rounds 3)
 remora_chaos(seed.postgres ci 60 --seed 1 --rounds 3 --set arbiter=postgres)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
 remora_chaos(compare ci 100 --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
-remora_chaos(survival ci 170 --compare 1
+remora_chaos(survival ci 280 --compare 1
   --faults stall_6s_start,pause_1.5s_stop,outage_3s_start,late_network,broadcast_burst,stall_beside_names,stop_after_burst)
 remora_chaos(survival.day ci 65 --compare 1 --faults ordinary_day --modes visible)
 # A tenth of the traffic saves CPU time. The deploys of the release check have all of it.
