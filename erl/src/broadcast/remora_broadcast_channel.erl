@@ -43,8 +43,15 @@ init_writer(Server, Node) ->
             exit(noconnection);
         _:_ ->
             true = monitor_node(Node, true),
-            write_copies(Confirm)
+            write_copies(fun() -> await_arrival_before_stop(Node), Confirm() end)
     end.
+
+%% The VM may halt next, which discards what is still in the connection's buffers.
+-spec await_arrival_before_stop(node()) -> ok.
+await_arrival_before_stop(Node) ->
+    IsStopping = remora_state:is_vm_stopping() orelse not remora_state:is_up(),
+    _ = IsStopping andalso rpc:call(Node, erlang, node, []),
+    ok.
 
 -spec write_copies(fun(() -> term())) -> no_return().
 write_copies(Confirm) ->
