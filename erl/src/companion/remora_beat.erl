@@ -89,7 +89,8 @@ handle_info({remora_app, {name_lease, Ms}}, State) when is_integer(Ms) ->
     {noreply, State#state{name_lease = Ms}};
 %% A network between the two could hold back the news that it is no longer alone.
 handle_info({remora_app, {alone, true}}, #state{companion = Companion} = State) ->
-    _ = host_of(Companion) =:= host_of(node()) andalso remora_state:set_solitude({alone, last_lease(State)}),
+    _ = host_of(Companion) =:= host_of(node())
+        andalso remora_state:set_solitude({alone, last_lease(State)}),
     {noreply, State};
 handle_info({remora_app, {alone, false}}, State) ->
     ok = end_solitude(),
@@ -142,7 +143,8 @@ end_solitude() -> remora_state:set_solitude(remora_state:last_lease()).
 note_progress(Before, #state{fired_at = Now} = State) when Now - Before < ?BEAT_MS div 2 -> State;
 note_progress(Before, Old) ->
     State = Old#state{read_until = Before},
-    _ = remora_state:solitude() =:= alone andalso remora_state:set_solitude({alone, last_lease(State)}),
+    _ = remora_state:solitude() =:= alone
+        andalso remora_state:set_solitude({alone, last_lease(State)}),
     State.
 
 %% Another node waits for a whole name lease after the companion's news, or after its end.

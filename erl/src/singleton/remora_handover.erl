@@ -20,22 +20,35 @@
 -define(STRAGGLER_MS, 2_000).
 
 %% @doc Returns when all candidates have the state, or their time is over. A full connection holds
-%% its sender, so each candidate has its own. The caller must have no other monitors.
+%% its sender, so each candidate has its own.
 -spec send([pid()], Giver :: remora_election:token(), term()) -> ok.
 send(Candidates, Token, Term) ->
     Ms = case erlang:external_size(Term) =< ?SMALL_BYTES of
              true -> ?SMALL_MS;
              false -> ?LARGE_MS
          end,
-    Send = fun(Pid) -> exit(gen_server:wait_response(gen_server:send_request(Pid, {handed_over, Token, Term}), Ms)) end,
-    _ = [spawn_monitor(fun() -> Send(Pid) end) || Pid <- Candidates],
-    await_senders(length(Candidates), remora_time:deadline(Ms)).
+    Ref = make_ref(),
+    Caller = self(),
+    Message = {handed_over, Token, Term},
+    _ = [spawn(fun() -> Caller ! {Ref, has_read(Pid, Message, Ms)} end) || Pid <- Candidates],
+    await_senders(Ref, length(Candidates), remora_time:deadline(Ms)).
 
-await_senders(0, _Deadline) -> ok;
-await_senders(Count, Deadline) ->
+-spec has_read(pid(), term(), Ms :: pos_integer()) -> boolean().
+has_read(Candidate, Message, Ms) ->
+    case gen_server:wait_response(gen_server:send_request(Candidate, Message), Ms) of
+        {reply, _} -> true;
+        _ -> false
+    end.
+
+-spec await_senders(reference(), non_neg_integer(), remora_time:deadline()) -> ok.
+await_senders(_Ref, 0, _Deadline) ->
+    ok;
+await_senders(Ref, Count, Deadline) ->
     receive
-        {'DOWN', _, process, _, {reply, _}} -> await_senders(Count - 1, min(Deadline, remora_time:deadline(?STRAGGLER_MS)));
-        {'DOWN', _, process, _, _} -> await_senders(Count - 1, Deadline)
+        {Ref, true} ->
+            await_senders(Ref, Count - 1, min(Deadline, remora_time:deadline(?STRAGGLER_MS)));
+        {Ref, false} ->
+            await_senders(Ref, Count - 1, Deadline)
     after remora_time:left(Deadline) -> ok
     end.
 
