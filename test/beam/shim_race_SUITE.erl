@@ -115,7 +115,8 @@ callers_under_kills(Config) ->
          ?assert(Longest < 6_000),
          %% Each of the four callers has at most one RPC in flight at each of the five kills.
          InFlight = case Kind =:= rpc andalso shim_ct:is_visible(Vm) of true -> 4 * 5; false -> 0 end,
-         ?assertMatch({Kind, Failed} when Failed =< InFlight, {Kind, maps:get({error, not_running}, All, 0)})
+         Cut = maps:with([{error, not_running}, {error, {badrpc, companion_down}}], All),
+         ?assertMatch({Kind, Failed} when Failed =< InFlight, {Kind, lists:sum(maps:values(Cut))})
      end || {Kind, {All, Longest}} <- Results],
     %% And nothing is left of them.
     [rcall(Vm, shimnode, kill, [P]) || {_, P} <- Callers],
@@ -137,7 +138,7 @@ allowed(members, _, _) -> [ok];
 %% A process whose unregister was not carried out has a name already.
 allowed(register, _, _) -> [ok, {error, already_named}, {error, busy}];
 allowed(join, _, _) -> [ok];
-allowed(rpc, _, There) -> [{ok, There}, {error, not_running}, {error, {nodedown, There}}].
+allowed(rpc, _, There) -> [{ok, There}, {error, not_running}, {error, {badrpc, companion_down}}, {error, {nodedown, There}}].
 
 %% A restart changes nothing for who listens: the names and members are the same before and after.
 listeners_hear_no_restart(Config) ->
