@@ -86,12 +86,14 @@ taken_while_cut_off(Config) ->
     everywhere(Config, k, First),
     {ok, Companion} = rcall(Vm, remora_cluster, companion, []),
     ok = rcall(Vm, sys, suspend, [remora_server]), % or it would be back at once
-    true = rcall(Vm, erlang, disconnect_node, [Companion]),
+    %% `global' can part a visible companion from the others, where a VM that answers keeps its names.
+    Lost = [Node || shim_ct:is_visible(Vm), Node <- rcall(Vm, erlang, nodes, [])],
+    _ = rcall(Vm, lists, map, [fun erlang:disconnect_node/1, [Companion | Lost]]),
+    wait_until(fun() -> ok =:= register(Other, k, Second) end, 10_000),
     wait_until(fun() -> % `global' may have parted them: its companion is to know of it first
                    _ = [rcall(P, net_adm, ping, [Companion]) || P <- tl(vms(Config))],
                    followers(Other) =:= 2
                end, 10_000),
-    wait_until(fun() -> ok =:= register(Other, k, Second) end, 10_000),
     ok = rcall(Vm, sys, resume, [remora_server]),
     Alive = fun() -> [Pid || {P, Pid} <- Both, rcall(P, erlang, is_process_alive, [Pid])] end,
     wait_until(fun() -> length(Alive()) =:= 1 end, 10_000),
