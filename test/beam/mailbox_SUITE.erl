@@ -122,6 +122,7 @@ measure_all(Rows, Backlog) ->
 measure({Number, {Module, Function, {from_last, _, MakeArgs}, Expected}}, Last) ->
     measure({Number, {Module, Function, MakeArgs(Last), Expected}}, Last);
 measure({Number, {Module, Function, Args, Expected}}, _Last) ->
+    true = garbage_collect(self(), [{type, minor}]), % One inside the call would count like a scan.
     {reductions, Before} = process_info(self(), reductions),
     Result = try apply(Module, Function, Args) catch error:{erpc, Why} -> {error, Why} end,
     {reductions, After} = process_info(self(), reductions),
