@@ -210,14 +210,9 @@ step(Event, #state{solitude = Known} = Before) ->
     Events = [{solitude, Solitude} || Solitude =/= Known] ++ [Event],
     give_verdict(lists:foldl(fun handle/2, Before#state{solitude = Solitude}, Events)).
 
-give_verdict(#state{awaiting_verdict = []} = State) -> State;
-give_verdict(#state{awaiting_verdict = Servers, tenure = Tenure} = State) ->
-    case remora_entity_tenure:is_in_doubt(Tenure) of
-        true -> State;
-        false ->
-            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Servers),
-            State#state{awaiting_verdict = []}
-    end.
+give_verdict(#state{awaiting_verdict = Waiting, tenure = Tenure} = State) ->
+    IsInDoubt = fun() -> remora_entity_tenure:is_in_doubt(Tenure) end,
+    State#state{awaiting_verdict = remora_lease_verdict:give(Waiting, IsInDoubt)}.
 
 handle(Event, #state{tenure = Before, kind = #kind{id = Name} = Kind} = State) ->
     remora_entity_kind:put(handoff, handoff(State), Kind),

@@ -109,10 +109,8 @@ check_time(Before) ->
 is_renewed(#state{phase = stopping}) ->
     false;
 is_renewed(#state{kind = Kind} = State) ->
-    try gen_server:call(remora_entity_kind:get(host, Kind, none), await_verdict, infinity) of
-        ok -> has_lease(State)
-    catch exit:{_, {gen_server, call, _}} -> false
-    end.
+    Host = remora_entity_kind:get(host, Kind, none),
+    remora_lease_verdict:await(Host) =:= ok andalso has_lease(State).
 
 has_lease(#state{kind = Kind, shard = Shard}) ->
     remora_lease_clock:now(millisecond) < remora_entity_kind:lease(Shard, Kind).

@@ -85,13 +85,9 @@ handle_info(Message, State) ->
 
 %% After a pause of the VM, the turn first finds out whether the process goes on, or kills it.
 await_lease(#state{turn = Turn, lease_end = LeaseEnd}) ->
-    case remora_lease_clock:now(millisecond) < atomics:get(LeaseEnd, 1) of
-        true -> ok;
-        false ->
-            try gen_server:call(Turn, await_verdict, infinity)
-            catch exit:{_, {gen_server, call, _}} -> ok
-            end
-    end.
+    HasLease = remora_lease_clock:now(millisecond) < atomics:get(LeaseEnd, 1),
+    _ = HasLease orelse remora_lease_verdict:await(Turn),
+    ok.
 
 on({poll, Since} = Poll, #state{phase = {closing, UpTo, Shutdown}} = State) ->
     _ = erlang:send_after(?POLL_MS, self(), Poll),

@@ -171,12 +171,8 @@ step(Event, #state{solitude = Known} = Old) ->
     end.
 
 give_verdict(#state{awaiting_verdict = Waiting, turn = Turn} = State) ->
-    case remora_turn:is_in_doubt(Turn) of
-        true -> State;
-        false ->
-            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Waiting),
-            State#state{awaiting_verdict = []}
-    end.
+    IsInDoubt = fun() -> remora_turn:is_in_doubt(Turn) end,
+    State#state{awaiting_verdict = remora_lease_verdict:give(Waiting, IsInDoubt)}.
 
 handle(Event, #state{turn = Before} = State) ->
     {Effects, Turn} = remora_turn:handle(Event, remora_lease_clock:now(millisecond), Before),
