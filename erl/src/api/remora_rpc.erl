@@ -65,19 +65,13 @@ route_to(Node, Route, Deadline) ->
     end.
 
 %% Returns `not_sent' if this VM has to make the call itself.
-offer(companion, Send, Deadline) ->
-    case remora_state:is_responsive() andalso Send() of
+offer(Route, Send, Deadline) when Route =:= companion; Route =:= companion_after_casts ->
+    %% A silent companion may still hold the caller's casts.
+    IsTried = Route =:= companion_after_casts orelse remora_state:is_responsive(),
+    case IsTried andalso Send() of
         false -> not_sent;
-        full -> remora_door:again(Deadline, fun() -> offer(companion, Send, Deadline) end);
+        full -> remora_door:again(Deadline, fun() -> offer(Route, Send, Deadline) end);
         Outcome -> Outcome
-    end;
-%% A silent companion may still hold the caller's casts.
-offer(companion_after_casts, Send, Deadline) ->
-    case Send() of
-        full ->
-            remora_door:again(Deadline, fun() -> offer(companion_after_casts, Send, Deadline) end);
-        Outcome ->
-            Outcome
     end;
 offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
