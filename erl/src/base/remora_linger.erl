@@ -11,7 +11,7 @@
 -module(remora_linger).
 -behaviour(gen_server).
 
--export([start_link/1, await_vm_stop/1, flush/1]).
+-export([start_link/1, await_vm_stop/1, flush/1, outlive_application/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(LIMIT_MS, 20_000).
@@ -41,6 +41,14 @@ await_vm_stop(Server) ->
 -spec flush(Server :: atom()) -> ok.
 flush(Server) ->
     _ = flush(remora, Server),
+    ok.
+
+%% @doc Gives the process kernel's group leader, because an application that stops kills every
+%% process that has its own.
+-spec outlive_application(pid()) -> ok.
+outlive_application(Pid) ->
+    {group_leader, Leader} = process_info(whereis(erl_signal_server), group_leader),
+    true = group_leader(Leader, Pid),
     ok.
 
 -spec init(state()) -> {ok, state()} | ignore.

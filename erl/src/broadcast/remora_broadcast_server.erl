@@ -113,21 +113,13 @@ find_relays(Key) ->
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     process_flag(trap_exit, true),
-    true = group_leader(lasting_leader(), self()),
+    ok = remora_linger:outlive_application(self()),
     ?MODULE = ets:new(?MODULE, [named_table, bag, {read_concurrency, true}]),
     ok = remora_broadcast_members:create_table(),
     ok = remora_broadcast_gauge:create_table(),
     ok = remora_broadcast_sharing:create_table(),
     lists:foreach(fun({Key, Relay}) -> watch_relay(Key, Relay) end, ets:tab2list(remora_relays)),
     {ok, #state{}}.
-
-%% An application that stops kills the processes that have its group leader.
--spec lasting_leader() -> pid().
-lasting_leader() ->
-    case whereis(user) of
-        undefined -> whereis(init);
-        User -> User
-    end.
 
 -spec watch_relay(term(), pid()) -> reference().
 watch_relay(Key, Relay) -> monitor(process, Relay, [{tag, {relay_down, Key}}]).

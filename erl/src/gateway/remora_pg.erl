@@ -104,14 +104,12 @@ set_in_use(false) -> ets:delete(?MODULE, in_use).
 
 %% ---- OTP's scopes ---------------------------------------------------------------------------------------------------
 
-%% @doc Other applications may come to use the scope. So it is not linked, and gets the kernel's group leader, because
-%% an application that stops kills every process that has its own.
+%% @doc Other applications may come to use the scope. So it is not linked, and outlives this one.
 -spec ensure_scope(atom()) -> ok | name_taken.
 ensure_scope(Scope) ->
     case not is_name_taken(Scope) andalso pg:start(Scope) of
         {ok, Pid} ->
-            {group_leader, Leader} = process_info(whereis(erl_signal_server), group_leader),
-            true = group_leader(Leader, Pid),
+            ok = remora_linger:outlive_application(Pid),
             true = ets:insert(?MODULE, {{started, Scope}, Pid}),
             ok;
         {error, {already_started, _}} -> ok;
