@@ -10,7 +10,8 @@
 cases() ->
     [a_lone_node_goes_on, a_second_node_replaces_a_stalled_one, a_lost_companion_leaves_time_to_stop,
      names_outlast_a_stalled_vm, names_outlast_a_stalled_companion, names_go_after_grace,
-     names_go_with_their_vm, sigterm_waits_for_a_singleton, a_large_handover_waits_for_its_reader].
+     names_go_with_their_vm, sigterm_waits_for_a_singleton, a_large_handover_waits_for_its_reader,
+     a_slow_candidate_keeps_its_copy].
 
 peers() -> [#{}].
 
@@ -189,6 +190,22 @@ a_large_handover_waits_for_its_reader(Config) ->
         ?assertEqual({ok, byte_size(large_state(Old))},
                      rcall(Taker, remora_singleton, call, [counter, handed_over, ?WAIT]))
     end).
+
+%% The giver stops waiting for it, with a small or a large state, and alone or beside a quick one.
+a_slow_candidate_keeps_its_copy(_Config) ->
+    Quick = fun() -> receive {'$gen_call', From, _} -> gen_server:reply(From, ok) end end,
+    Test = self(),
+    Slow = fun() ->
+               receive resume -> ok end,
+               receive {'$gen_call', _, Request} -> Test ! {self(), Request} end
+           end,
+    [begin
+         [Late | _] = Candidates = [spawn(Fun) || Fun <- [Slow | Others]],
+         State = <<0:Bytes/unit:8>>,
+         ok = remora_handover:send(Candidates, 7, State),
+         Late ! resume,
+         ?assertEqual({handed_over, 7, State}, receive {Late, Got} -> Got after ?WAIT -> none end)
+     end || {Bytes, Others} <- [{10, []}, {100_000, []}, {100_000, [Quick]}]].
 
 %% ---- Helpers -----------------------------------------------------------------------------------
 
