@@ -101,12 +101,14 @@ pub fn supervised(
 ///
 /// ```gleam
 /// import gleam/otp/actor
+/// import remora/codec
 /// import remora/singleton
 ///
+/// let bills = singleton.address("billing", codec.int)
 /// let billing = fn(_token) {
 ///   actor.new(0)
 ///   |> actor.on_message(fn(sum, number) { actor.continue(sum + number) })
-///   |> actor.start
+///   |> singleton.start_actor(bills, _)
 /// }
 /// let options =
 ///   singleton.default_options()
@@ -137,22 +139,40 @@ pub fn supervised_with(
 /// import remora/codec
 /// import remora/singleton
 ///
-/// let counter = fn(_token, handed_over) {
-///   actor.new(option.unwrap(handed_over, 0))
-///   |> actor.on_message(fn(count, reply: Subject(Int)) {
-///     process.send(reply, count)
-///     actor.stop()
-///   })
-///   |> actor.start
+/// pub type Message {
+///   Add(Int)
+///   // This one stays in the VM, so the codec lacks it.
+///   HandOver(Subject(Int))
 /// }
-/// let _child =
+///
+/// pub fn counter() -> singleton.Address(Message) {
+///   codec.variants([codec.variant1(Add, codec.int)])
+///   |> singleton.address("counter", _)
+/// }
+///
+/// pub fn main() {
 ///   singleton.supervised_with_handover(
 ///     "counter",
 ///     singleton.default_options(),
 ///     state: codec.int,
-///     start: counter,
-///     hand_over: fn(subject) { process.call(subject, 1000, fn(reply) { reply }) },
+///     start: fn(_token, handed_over) {
+///       actor.new(option.unwrap(handed_over, 0))
+///       |> actor.on_message(handle)
+///       |> singleton.start_actor(counter(), _)
+///     },
+///     hand_over: process.call(_, 1000, HandOver),
 ///   )
+/// }
+///
+/// fn handle(count: Int, message: Message) {
+///   case message {
+///     Add(number) -> actor.continue(count + number)
+///     HandOver(reply) -> {
+///       process.send(reply, count)
+///       actor.stop()
+///     }
+///   }
+/// }
 /// ```
 pub fn supervised_with_handover(
   name: String,
