@@ -216,6 +216,7 @@ dropped(Why, Key, #{logged := Logged, dropped := Before} = Door) ->
     end.
 
 label({name, Name}) -> ["the name \"", remora_text:text(Name), "\""];
+label({subjects, Owner}) -> ["a subject of ", pid_to_list(Owner)];
 label({group, Scope, Group, _Subject}) -> ["the group \"", remora_text:text(Group), "\" of the pg scope ", Scope];
 label({scope, Scope, Kind, Key, _Subject}) ->
     ["the ", case Kind of name -> "name"; member -> "group" end, " \"", remora_text:text(Key), "\" of the scope ", Scope].
