@@ -230,3 +230,8 @@ pub fn messages_go_on_test() {
   let assert Ok(Nil) = tests.eventually(5000, got)
   tests.exit_pid(pid, tests.term("done"))
 }
+
+pub fn a_subject_becomes_no_remote_test() {
+  let assert Error(messaging.NotStarted) =
+    messaging.from_subject(process.new_subject(), codec.int)
+}

@@ -10,8 +10,10 @@
 
 -export_type([question/0, answer/0]).
 
+%% A process can be asked more than once, each time under another label.
+-type target() :: pid() | {pid(), Label :: term()}.
 %% The message for one process, whose answer is to be sent to Ref; and which answer a message is.
--type question() :: {fun((pid(), Ref :: reference()) -> {ok, Message :: term()} | {error, Why :: term()}),
+-type question() :: {fun((target(), Ref :: reference()) -> {ok, Message :: term()} | {error, Why :: term()}),
                      fun((Message :: term()) -> {reference(), Answer :: term()} | no)}.
 %% As those of remora_messaging:call/3. exit: what the process ended with before it answered; noproc: it had ended before.
 -type answer() :: {ok, term()} | {error, timeout | noproc | {nodedown, node()} | {exit, Reason :: term()} | Why :: term()}.
@@ -25,9 +27,9 @@
     question :: question(),
     caller :: reference(), % its monitor
     deadline :: remora_time:deadline(),
-    later :: [pid()],      % who is not yet asked
-    asked = #{} :: #{reference() => pid()},
-    answers = #{} :: #{pid() => answer()}
+    later :: [target()],   % who is not yet asked
+    asked = #{} :: #{reference() => target()},
+    answers = #{} :: #{target() => answer()}
 }).
 
 -dialyzer({no_improper_lists, as_server/1}). % the tag of a caller whose answer goes to an alias (gen.erl)
@@ -42,7 +44,7 @@ as_server(Request) ->
 
 %% @doc In the order of the processes, each of which is there once. The question may be made for those of a node: what it has is
 %% copied for each node.
--spec all([pid()], question() | fun(([pid()]) -> question()), timeout()) -> [{pid(), answer()}].
+-spec all([target()], question() | fun(([target()]) -> question()), timeout()) -> [{target(), answer()}].
 all([], _Question, _Timeout) -> [];
 all(Pids, Question, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
@@ -54,8 +56,11 @@ ask_nodes(Tag, Pids, Question, Deadline) ->
                     Args = [self(), There, question(Question, There), Deadline],
                     remora_replies:spawn_monitor(Tag, ?MODULE, run, Args)
             end,
-    Askers = lists:map(Start, maps:values(maps:groups_from_list(fun erlang:node/1, Pids))),
+    Askers = lists:map(Start, maps:values(maps:groups_from_list(fun(Target) -> node(pid(Target)) end, Pids))),
     gathered(Tag, Askers, Deadline, ?LATE_LOOKS, #{}).
+
+pid({Pid, _Label}) -> Pid;
+pid(Pid) -> Pid.
 
 question(Make, Pids) when is_function(Make) -> Make(Pids);
 question(Question, _) -> Question.
@@ -83,27 +88,27 @@ late(_, 0) -> 0;
 late(Deadline, _) -> max(?LATE_MS, remora_time:left(Deadline + ?LATE_MS)).
 
 %% @private
--spec run(pid(), [pid()], question(), remora_time:deadline()) -> no_return().
+-spec run(pid(), [target()], question(), remora_time:deadline()) -> no_return().
 run(Caller, Pids, Question, Deadline) ->
     Round = #round{question = Question, caller = monitor(process, Caller), deadline = Deadline, later = Pids},
     exit({?MODULE, collect(ask(Round))}).
 
-ask(#round{later = [Pid | Pids], asked = Asked, answers = Answers} = Round) when map_size(Asked) < ?AT_ONCE ->
-    Ref = monitor(process, Pid, [{alias, reply_demonitor}]),
-    case send(Pid, Ref, Round) of
-        ok -> ask(Round#round{later = Pids, asked = Asked#{Ref => Pid}});
+ask(#round{later = [Target | Targets], asked = Asked, answers = Answers} = Round) when map_size(Asked) < ?AT_ONCE ->
+    Ref = monitor(process, pid(Target), [{alias, reply_demonitor}]),
+    case send(Target, Ref, Round) of
+        ok -> ask(Round#round{later = Targets, asked = Asked#{Ref => Target}});
         nosuspend ->
             true = demonitor(Ref, [flush]),
             Round;
         {error, _} = Error ->
             true = demonitor(Ref, [flush]),
-            ask(Round#round{later = Pids, answers = Answers#{Pid => Error}})
+            ask(Round#round{later = Targets, answers = Answers#{Target => Error}})
     end;
 ask(Round) -> Round.
 
-send(Pid, Ref, #round{question = {Message, _}}) ->
-    case Message(Pid, Ref) of
-        {ok, Term} -> erlang:send(Pid, Term, [nosuspend]);
+send(Target, Ref, #round{question = {Message, _}}) ->
+    case Message(Target, Ref) of
+        {ok, Term} -> erlang:send(pid(Target), Term, [nosuspend]);
         {error, _} = Error -> Error
     end.
 
@@ -116,11 +121,11 @@ collect(#round{asked = Asked, later = Later, caller = Caller, deadline = Deadlin
             end,
     receive
         {'DOWN', Caller, process, _, _} -> exit(normal);
-        {'DOWN', Ref, process, Pid, Reason} -> answered(Ref, Pid, {error, ended(Pid, Reason)}, Round);
+        {'DOWN', Ref, process, Pid, Reason} when is_map_key(Ref, Asked) -> answered(Ref, {error, ended(Pid, Reason)}, Round);
         Message ->
             {_, Read} = Round#round.question,
             case Read(Message) of
-                {Ref, Answer} when is_map_key(Ref, Asked) -> answered(Ref, maps:get(Ref, Asked), {ok, Answer}, Round);
+                {Ref, Answer} when is_map_key(Ref, Asked) -> answered(Ref, {ok, Answer}, Round);
                 _ -> collect(Round)
             end
     after Pause ->
@@ -130,8 +135,9 @@ collect(#round{asked = Asked, later = Later, caller = Caller, deadline = Deadlin
         end
     end.
 
-answered(Ref, Pid, Answer, #round{asked = Asked, answers = Answers} = Round) ->
-    collect(ask(Round#round{asked = maps:remove(Ref, Asked), answers = Answers#{Pid => Answer}})).
+answered(Ref, Answer, #round{asked = Asked, answers = Answers} = Round) ->
+    {Target, Others} = maps:take(Ref, Asked),
+    collect(ask(Round#round{asked = Others, answers = Answers#{Target => Answer}})).
 
 -spec ended(pid(), Reason) -> noproc | {nodedown, node()} | {exit, Reason}.
 ended(_, noproc) -> noproc;

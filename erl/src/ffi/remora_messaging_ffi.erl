@@ -44,7 +44,7 @@ request(MakeTerm, Address) ->
                 ok -> {ok, Term};
                 {error, _} = Error -> Error
             end;
-        {error, Why} -> {error, {remora_call_failed, Why}}
+        {error, Why} -> {error, {call_missing_constructor, Why}}
     end.
 
 %% As remora_messaging:call/3 does it: a reader that follows a correlation id finds the failure in the companion's log.
@@ -58,17 +58,17 @@ call_failed(Pid, Reason) ->
     {error, Reason}.
 
 %% Each with the function that makes its message.
--spec call_all([{pid(), make_term()}], integer()) -> [{pid(), {ok, term()} | {error, term()}}].
+-spec call_all([{{pid(), Subject :: term()}, make_term()}], integer()) -> [{pid(), {ok, term()} | {error, term()}}].
 call_all(Asked, Ms) ->
     Makers = maps:from_list(Asked),
     Correlation = remora_settings_ffi:correlation_id(),
-    Question = fun(Pids) -> question(maps:with(Pids, Makers), Correlation) end,
-    Left = remora_barrier:await([node(Pid) || {Pid, _} <- Asked], remora_time:limited(Ms)),
+    Question = fun(Targets) -> question(maps:with(Targets, Makers), Correlation) end,
+    Left = remora_barrier:await([node(Pid) || {{Pid, _}, _} <- Asked], remora_time:limited(Ms)),
     Answers = maps:from_list(remora_ask:all(maps:keys(Makers), Question, Left)),
-    [{Pid, call_result(maps:get(Pid, Answers))} || {Pid, _} <- Asked].
+    [{Pid, call_result(maps:get(Target, Answers))} || {{Pid, _} = Target, _} <- Asked].
 
 question(Makers, Correlation) ->
-    {fun(Pid, Ref) -> request(maps:get(Pid, Makers), remora_reply:address(Ref, Correlation)) end,
+    {fun(Target, Ref) -> request(maps:get(Target, Makers), remora_reply:address(Ref, Correlation)) end,
      fun({?REPLY, Ref, Answer}) -> {Ref, Answer};
         (_) -> no
      end}.
@@ -79,6 +79,7 @@ call_server(Pid, Request, Ms) -> call_result(remora_messaging:call(Pid, Request,
 call_result({ok, _} = Ok) -> Ok;
 call_result({error, timeout}) -> {error, call_timeout};
 call_result({error, {too_large, Bytes, Max}}) -> {error, {call_too_large, Bytes, Max}};
+call_result({error, {call_missing_constructor, _}} = Error) -> Error;
 call_result({error, {nodedown, _}}) -> {error, {call_down, <<"noconnection">>}};
 call_result({error, {exit, Reason}}) -> {error, {call_down, down_reason(Reason)}};
 call_result({error, Reason}) -> {error, {call_down, down_reason(Reason)}}.

@@ -1,9 +1,9 @@
 //// Messages to processes of other nodes.
 ////
 //// A `Remote(message)` is a process somewhere in the cluster and the codec of
-//// what it understands. It comes from `registry.lookup` or `groups.remotes`,
-//// or is made out of a pid. What is sent is checked for its size here, and for
-//// its shape where it arrives.
+//// what it understands. It comes from a name, a group or `from_subject`, and
+//// can travel in a message with `remote_codec`. What is sent is checked for its
+//// size here, and for its shape where it arrives.
 ////
 //// ```gleam
 //// import gleam/erlang/process
@@ -26,17 +26,19 @@
 
 import gleam/dynamic.{type Dynamic}
 import gleam/dynamic/decode
-import gleam/erlang/process.{type Pid}
+import gleam/erlang/process.{type Pid, type Subject}
 import gleam/list
-import gleam/option.{type Option}
+import gleam/option.{type Option, None, Some}
 import gleam/result
 import remora/codec.{type Codec}
+import remora/internal/door
 import remora/internal/text
 import remora/unavailable.{type Unavailable}
 
 /// A process that understands messages of a type.
 pub opaque type Remote(message) {
-  Remote(pid: Pid, codec: Codec(message))
+  // The subjects of `from_subject` share a relay, so each message names its own.
+  Remote(pid: Pid, subject: Option(Dynamic), codec: Codec(message))
 }
 
 /// Where the answer to a call is expected, and the codec that it needs. It
@@ -51,9 +53,11 @@ pub type SendError {
   /// It takes `bytes` bytes, and a message may have `limit`; see
   /// `settings.set_max_message_size`. Nothing was sent.
   TooLarge(bytes: Int, limit: Int)
-  /// No process has this name now. Or the message's constructor is missing
-  /// from its `codec.variants`: then `name` is a sentence that says which one.
+  /// No process has this name now.
   NoSuchName(name: String)
+  /// A constructor in the message is missing from its `codec.variants`, and
+  /// `reason` says which one. Nothing was sent.
+  MissingConstructor(reason: String)
   /// No companion runs, so it is not known who has the name. Messages to a
   /// `Remote` need none.
   Unavailable(why: Unavailable)
@@ -67,12 +71,22 @@ pub type CallError {
   /// The process is not there any more, or ended before it answered: the
   /// reason, `noproc` for a process that had ended before, `noconnection` for
   /// a lost node. The reason is a sentence if the process is alive, but the
-  /// request or the reply could not be encoded, or the request not decoded.
+  /// request could not be decoded, or the reply not sent.
   CallDown(reason: String)
   /// The message is too large; see `SendError`.
   CallTooLarge(bytes: Int, limit: Int)
+  /// The request cannot be encoded; see `MissingConstructor`. Nothing was sent.
+  CallMissingConstructor(reason: String)
   /// The answer has another shape than expected.
   CallBadReply(error: codec.DecodeError)
+}
+
+/// Why a subject cannot become a `Remote`.
+pub type SubjectError {
+  /// Its owner has exited or runs on another node, or no process has its name.
+  NoLocalOwner
+  /// Remora is not started.
+  NotStarted
 }
 
 /// What a process of `call_all` answered.
@@ -92,7 +106,80 @@ pub type Answer(reply) {
 /// let assert Ok(Nil) = messaging.send(me, 1)
 /// ```
 pub fn remote(pid: Pid, codec: Codec(message)) -> Remote(message) {
-  Remote(pid, codec)
+  Remote(pid, None, codec)
+}
+
+/// Makes a subject of this VM reachable from other nodes, without a name. Send
+/// the result in a message, and an answer can come at any later time.
+///
+/// All subjects with the same owner and an equal codec share one relay, which
+/// exits with that owner. A new subject for each request therefore costs no
+/// process, unless the codec has a function that captures another value each time.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/messaging
+/// import remora/registry
+///
+/// // An order is a scene, and where its progress is wanted.
+/// let order = codec.pair(codec.string, messaging.remote_codec(codec.int))
+/// let name = registry.name("renderer", order)
+/// let orders = process.new_subject()
+/// let assert Ok(Nil) = registry.register_subject(name, orders)
+///
+/// // A customer, on any node:
+/// let progress = process.new_subject()
+/// let assert Ok(me) = messaging.from_subject(progress, codec.int)
+/// let assert Ok(renderer) = registry.await(name, within: 5000)
+/// let assert Ok(Nil) = messaging.send(renderer, #("teapot", me))
+///
+/// // The renderer:
+/// let assert Ok(#("teapot", customer)) = process.receive(orders, within: 5000)
+/// let assert Ok(Nil) = messaging.send(customer, 100)
+///
+/// let assert Ok(100) = process.receive(progress, within: 5000)
+/// ```
+pub fn from_subject(
+  subject: Subject(message),
+  codec: Codec(message),
+) -> Result(Remote(message), SubjectError) {
+  use owner <- result.try(
+    process.subject_owner(subject) |> result.replace_error(NoLocalOwner),
+  )
+  use relay <- result.map(shared_relay(
+    owner,
+    door.decode(codec, _),
+    process.send,
+  ))
+  Remote(relay, Some(codec.to_term(codec.unchecked(), subject)), codec)
+}
+
+/// How a `Remote` travels inside a message. Its own codec stays behind, and the
+/// receiver writes to it with this one. `from_subject` has an example.
+pub fn remote_codec(messages: Codec(message)) -> Codec(Remote(message)) {
+  codec.map(
+    codec.pair(codec.pid(), codec.option(codec.term())),
+    fn(target) { Remote(target.0, target.1, messages) },
+    target,
+  )
+}
+
+type Target =
+  #(Pid, Option(Dynamic))
+
+fn target(remote: Remote(message)) -> Target {
+  #(remote.pid, remote.subject)
+}
+
+fn encode_for(
+  remote: Remote(message),
+  message: message,
+) -> Result(Dynamic, String) {
+  case codec.try_to_term(remote.codec, message), remote.subject {
+    Ok(term), Some(subject) -> Ok(dynamic.array([subject, term]))
+    encoded, _ -> encoded
+  }
 }
 
 /// The process to which messages go. For a subject or an actor this is its relay:
@@ -150,13 +237,15 @@ pub fn send(
   to remote: Remote(message),
   message message: message,
 ) -> Result(Nil, SendError) {
-  result.try(encode(remote.codec, message), send_term(remote.pid, _))
+  case encode_for(remote, message) {
+    Ok(term) -> send_term(remote.pid, term)
+    Error(reason) -> Error(MissingConstructor(reason))
+  }
 }
 
-// A new constructor of SendError would break every caller's `case`.
 fn encode(codec: Codec(a), value: a) -> Result(Dynamic, SendError) {
   codec.try_to_term(codec, value)
-  |> result.map_error(NoSuchName)
+  |> result.map_error(MissingConstructor)
 }
 
 /// Sends a message to whoever has the name now.
@@ -232,7 +321,7 @@ pub fn call(
   sending make_message: fn(ReplyTo(reply)) -> message,
 ) -> Result(reply, CallError) {
   let make_term = fn(address) {
-    codec.try_to_term(remote.codec, make_message(ReplyTo(address, answer)))
+    encode_for(remote, make_message(ReplyTo(address, answer)))
   }
   use term <- result.try(call_term(remote.pid, milliseconds, make_term))
   codec.from_term(answer, term)
@@ -265,8 +354,8 @@ pub fn call_all(
 ) -> List(Answer(reply)) {
   let asked =
     list.map(remotes, fn(remote) {
-      #(remote.pid, fn(address) {
-        codec.try_to_term(remote.codec, make_message(ReplyTo(address, answer)))
+      #(target(remote), fn(address) {
+        encode_for(remote, make_message(ReplyTo(address, answer)))
       })
     })
   list.map(call_terms(asked, milliseconds), fn(answered) {
@@ -274,10 +363,7 @@ pub fn call_all(
   })
 }
 
-fn read_answer(
-  term: Dynamic,
-  answer: Codec(reply),
-) -> Result(reply, CallError) {
+fn read_answer(term: Dynamic, answer: Codec(reply)) -> Result(reply, CallError) {
   codec.from_term(answer, term)
   |> result.map_error(CallBadReply)
 }
@@ -307,8 +393,8 @@ pub fn call_server(
   sending message: message,
 ) -> Result(reply, CallError) {
   use request <- result.try(
-    codec.try_to_term(remote.codec, message)
-    |> result.map_error(CallDown),
+    encode_for(remote, message)
+    |> result.map_error(CallMissingConstructor),
   )
   use term <- result.try(server_call(remote.pid, request, milliseconds))
   codec.from_term(answer, term)
@@ -391,11 +477,8 @@ pub fn correlation_id(reply_to: ReplyTo(reply)) -> Option(String) {
 pub fn describe_send_error(error: SendError) -> String {
   case error {
     TooLarge(bytes, limit) -> text.too_large(bytes, limit)
-    NoSuchName(name) ->
-      case text.is_missing_variant(name) {
-        True -> name
-        False -> "no process is registered as \"" <> name <> "\""
-      }
+    NoSuchName(name) -> "no process is registered as \"" <> name <> "\""
+    MissingConstructor(reason) -> reason
     Unavailable(why) -> unavailable.describe(why)
   }
 }
@@ -411,12 +494,35 @@ pub fn describe_send_error(error: SendError) -> String {
 pub fn describe_call_error(error: CallError) -> String {
   case error {
     CallTimeout -> "the call timed out; the process may still handle it"
-    CallDown(reason) -> "the call failed without a reply: " <> reason
+    CallDown(reason) | CallMissingConstructor(reason) ->
+      "the call failed without a reply: " <> reason
     CallTooLarge(bytes, limit) -> text.too_large(bytes, limit)
     CallBadReply(error) ->
       "the reply could not be decoded: " <> codec.describe_decode_error(error)
   }
 }
+
+/// The error as text, for a log or a user.
+///
+/// ```gleam
+/// import remora/messaging
+///
+/// let assert "the subject has no owner that runs on this node" =
+///   messaging.describe_subject_error(messaging.NoLocalOwner)
+/// ```
+pub fn describe_subject_error(error: SubjectError) -> String {
+  case error {
+    NoLocalOwner -> "the subject has no owner that runs on this node"
+    NotStarted -> unavailable.describe(unavailable.NotRunning)
+  }
+}
+
+@external(erlang, "remora_subjects", "relay")
+fn shared_relay(
+  owner: Pid,
+  decode: fn(Dynamic) -> Result(message, String),
+  send: fn(Subject(message), message) -> Nil,
+) -> Result(Pid, SubjectError)
 
 @external(erlang, "remora_messaging_ffi", "send")
 fn send_term(pid: Pid, term: Dynamic) -> Result(Nil, SendError)
@@ -433,7 +539,7 @@ fn call_term(
 
 @external(erlang, "remora_messaging_ffi", "call_all")
 fn call_terms(
-  asked: List(#(Pid, fn(Dynamic) -> Result(Dynamic, String))),
+  asked: List(#(Target, fn(Dynamic) -> Result(Dynamic, String))),
   milliseconds: Int,
 ) -> List(#(Pid, Result(Dynamic, CallError)))
 

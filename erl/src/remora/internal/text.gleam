@@ -44,16 +44,10 @@ pub fn refused(reason: String) -> String {
   "the request was refused: " <> reason
 }
 
-const no_variant: String = "the codec has no variant for "
-
 pub fn missing_variant(constructor: String) -> String {
-  no_variant
+  "the codec has no variant for "
   <> constructor
   <> "; list it in codec.variants, with its fields passed to it unchanged"
-}
-
-pub fn is_missing_variant(reason: String) -> Bool {
-  string.starts_with(reason, no_variant)
 }
 
 pub const errors_max: Int = 5
