@@ -365,3 +365,28 @@ pub fn a_watch_follows_another_node_through_a_restart_of_its_companion_test() {
   let assert Ok(Nil) = tests.on_other(fn() { remora.shutdown(within: 20_000) })
   process.kill(starter)
 }
+
+pub fn members_have_their_metadata_and_a_remote_test() {
+  let workers = scope.group(started(), "workers", codec.string)
+  let #(small, large) = #(process.new_subject(), process.new_subject())
+  let assert Ok(Nil) = scope.join_subject(workers, small, 1)
+  let changes = process.new_subject()
+  let assert Ok(#(subscription, [first])) =
+    scope.watch_remotes(workers, changes)
+  let assert True = scope.remote_members(workers) == Ok([first])
+  let assert 1 = first.metadata
+
+  let assert Ok(Nil) = scope.join_subject(workers, large, 8)
+  let assert scope.RemoteJoined(second) = next(changes)
+  let assert 8 = second.metadata
+  let assert Ok(Nil) = messaging.send(first.remote, "cup")
+  let assert Ok(Nil) = messaging.send(second.remote, "teapot")
+  let assert #("cup", "teapot") = #(next(small), next(large))
+
+  let busy = scope.RemoteMember(..second, metadata: 7)
+  let assert Ok(Nil) = scope.join_subject(workers, large, 7)
+  let assert True = next(changes) == scope.RemoteUpdated(busy, previous: 8)
+  let assert Ok(Nil) = scope.leave_subject(workers, large)
+  let assert True = next(changes) == scope.RemoteLeft(busy)
+  scope.unsubscribe(subscription)
+}

@@ -13,6 +13,7 @@
 //// | start an actor in it | [`start_actor`](#start_actor), [`supervised`](#supervised) | [`start_member`](#start_member), [`supervised_member`](#supervised_member) |
 //// | send to it | [`remote`](#remote) or [`await`](#await), then `messaging.send` | [`publish`](#publish) |
 //// | read it | [`lookup`](#lookup) | [`members`](#members), [`watch`](#watch) |
+//// | choose by metadata, and send | | [`remote_members`](#remote_members), [`watch_remotes`](#watch_remotes) |
 //// | remove a subject | [`unregister`](#unregister) | [`leave_subject`](#leave_subject) |
 ////
 //// **A Gleam actor discards what is sent to its plain pid.** `register`, `join`,
@@ -130,6 +131,18 @@ pub type MemberEvent(metadata) {
   MemberUpdated(entry: Entry(metadata), previous: metadata)
   /// The process is no longer a member. The entry has its last metadata.
   MemberLeft(entry: Entry(metadata))
+}
+
+/// A member of a group with its metadata, and the `Remote` that reaches it.
+pub type RemoteMember(metadata, message) {
+  RemoteMember(pid: Pid, metadata: metadata, remote: Remote(message))
+}
+
+/// A change of the group that `watch_remotes` follows; see `MemberEvent`.
+pub type RemoteEvent(metadata, message) {
+  RemoteJoined(member: RemoteMember(metadata, message))
+  RemoteUpdated(member: RemoteMember(metadata, message), previous: metadata)
+  RemoteLeft(member: RemoteMember(metadata, message))
 }
 
 /// Why an entry has gone.
@@ -1217,6 +1230,42 @@ pub fn remotes(
   list.map(found, fn(member) { messaging.remote(member.0, group.messages) })
 }
 
+/// The members of a group, each with its metadata and its `Remote`.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import gleam/list
+/// import remora/codec
+/// import remora/messaging
+/// import remora/scope
+///
+/// // The metadata is the number of a worker's free slots.
+/// let pools = scope.new("pools", codec.string, codec.int)
+/// let assert Ok(Nil) = scope.start(pools)
+/// let workers = scope.group(pools, "workers", codec.string)
+/// let jobs = process.new_subject()
+/// let assert Ok(Nil) = scope.join_subject(workers, jobs, 4)
+///
+/// let assert Ok(members) = scope.remote_members(workers)
+/// let assert Ok(free) = list.find(members, fn(one) { one.metadata > 0 })
+/// let assert Ok(Nil) = messaging.send(free.remote, "teapot")
+/// let assert Ok("teapot") = process.receive(jobs, within: 5000)
+/// ```
+pub fn remote_members(
+  group: Group(key, metadata, message),
+) -> Result(List(RemoteMember(metadata, message)), ScopeError) {
+  members(group.scope, group.key)
+  |> result.map(list.map(_, remote_member(group, _)))
+}
+
+fn remote_member(
+  group: Group(key, metadata, message),
+  entry: Entry(metadata),
+) -> RemoteMember(metadata, message) {
+  let remote = messaging.remote(entry.pid, group.messages)
+  RemoteMember(entry.pid, entry.metadata, remote)
+}
+
 /// As `members`, with the actors' own pids instead of their relays. This asks
 /// the members' nodes; see `messaging.actor_pid`.
 pub fn actors(
@@ -1259,8 +1308,59 @@ pub fn watch(
   group: Group(key, metadata, message),
   listener: Subject(MemberEvent(metadata)),
 ) -> Result(#(Subscription, List(Entry(metadata))), ScopeError) {
+  watch_with(group, listener, fn(event) { event })
+}
+
+/// As `watch`, and each member has its `Remote`, in the list and in the events.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/messaging
+/// import remora/scope
+///
+/// let pools = scope.new("watched_pools", codec.string, codec.int)
+/// let assert Ok(Nil) = scope.start(pools)
+/// let workers = scope.group(pools, "workers", codec.string)
+/// let changes = process.new_subject()
+/// let assert Ok(#(subscription, [])) = scope.watch_remotes(workers, changes)
+///
+/// let assert Ok(Nil) = scope.join_subject(workers, process.new_subject(), 4)
+/// let assert Ok(scope.RemoteJoined(worker)) =
+///   process.receive(changes, within: 5000)
+/// let assert 4 = worker.metadata
+/// let assert Ok(Nil) = messaging.send(worker.remote, "teapot")
+/// scope.unsubscribe(subscription)
+/// ```
+pub fn watch_remotes(
+  group: Group(key, metadata, message),
+  listener: Subject(RemoteEvent(metadata, message)),
+) -> Result(#(Subscription, List(RemoteMember(metadata, message))), ScopeError) {
+  let watched = watch_with(group, listener, remote_event(group, _))
+  use #(subscription, entries) <- result.map(watched)
+  #(subscription, list.map(entries, remote_member(group, _)))
+}
+
+fn remote_event(
+  group: Group(key, metadata, message),
+  event: MemberEvent(metadata),
+) -> RemoteEvent(metadata, message) {
+  let member = remote_member(group, event.entry)
+  case event {
+    MemberJoined(_) -> RemoteJoined(member)
+    MemberUpdated(_, previous) -> RemoteUpdated(member, previous)
+    MemberLeft(_) -> RemoteLeft(member)
+  }
+}
+
+fn watch_with(
+  group: Group(key, metadata, message),
+  listener: Subject(event),
+  convert: fn(MemberEvent(metadata)) -> event,
+) -> Result(#(Subscription, List(Entry(metadata))), ScopeError) {
   let TypedGroup(scope:, key:, ..) = group
-  let forward = subscription.forward(to: listener)
+  let send = subscription.forward(to: listener)
+  let forward = fn(event) { send(convert(event)) }
   let tell = fn(change) { result.map(member_event(scope, change), forward) }
   let key = codec.to_term(scope.keys, key)
   let owner = subscription.owner(listener)
