@@ -1,6 +1,8 @@
-//// The type of `changing_types_test` as a later release has it.
+//// The types of other tests as a later release has them.
 
+import gleam/string
 import remora/codec.{type Codec}
+import remora/remote_call
 
 pub type Message {
   Bid(currency: String, amount: Int, is_proxy: Bool)
@@ -28,4 +30,8 @@ pub fn message(currency: Codec(String)) -> Codec(Message) {
     }),
     codec.variant1(Withdraw, codec.int),
   ])
+}
+
+pub fn length() -> remote_call.Function(String, Int) {
+  remote_call.function(string.length, codec.string, codec.int)
 }

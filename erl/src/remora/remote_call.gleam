@@ -2,9 +2,12 @@
 //// failure told apart. While the companion is away, they go straight from this
 //// VM. What the function prints and logs goes where it would with `erpc`.
 ////
-//// The function is named by its Erlang module and name; a Gleam function
-//// `wares/stock.count` is the Erlang function `wares@stock:count`. Arguments
-//// are `Dynamic`, and so is the result, unless `call_typed` decodes it.
+//// Describe a Gleam function with [`function`](#function), and call it with
+//// [`run`](#run) or [`run_all`](#run_all). The compiler checks those calls.
+////
+//// The other calls name any function by its Erlang module and name, so that
+//// `wares/stock.count` is `wares@stock:count`. Arguments are `Dynamic`, and so
+//// is the result, unless `call_typed` decodes it.
 ////
 //// Modules and functions of this VM's code path, and connected nodes, can
 //// always be named. Other names need `settings.set_max_new_atoms`.
@@ -31,7 +34,10 @@
 import gleam/dynamic.{type Dynamic}
 import gleam/dynamic/decode.{type Decoder}
 import gleam/int
+import gleam/list
 import gleam/result
+import remora/codec.{type Codec}
+import remora/internal/door
 import remora/internal/text
 import remora/unavailable.{type Unavailable}
 
@@ -78,6 +84,138 @@ pub type RaiseClass {
   /// As a value to be caught: `throw`.
   RaisedThrow
 }
+
+/// A function that other nodes can call, with the codecs of its argument and
+/// its result.
+pub opaque type Function(argument, result) {
+  // remora_function reads the first field.
+  Function(
+    serve: fn(Dynamic) -> Result(Dynamic, RunError),
+    argument: Codec(argument),
+    result: Codec(result),
+  )
+}
+
+/// Why `run` has no result.
+pub type RunError {
+  /// The description is a private or an anonymous function, which no other node
+  /// can find. Nothing was sent.
+  NotPublic(module: String, function: String)
+  /// This node could not encode the argument, or the other could not decode it.
+  /// The function has not run.
+  BadArgument(reason: String)
+  /// The other node could not encode the result, or this one could not decode
+  /// it. The function has run.
+  BadResult(reason: String)
+  /// The call itself failed. The error is `RpcUndefined` if the node has no such
+  /// description, which includes every node of remora 0.8 and earlier.
+  CallFailed(error: RpcError)
+}
+
+/// Describes a function for `run` and `run_all`. For several arguments, use a
+/// tuple or a record.
+///
+/// Return the description from a public function without arguments, and pass
+/// that function to `run`. Only its name travels. The other node calls it too,
+/// so each node uses the code and the codecs of its own release.
+///
+/// ```gleam
+/// import gleam/string
+/// import remora/codec
+/// import remora/remote_call.{type Function}
+///
+/// pub fn length() -> Function(String, Int) {
+///   remote_call.function(string.length, codec.string, codec.int)
+/// }
+///
+/// pub fn main() {
+///   let other = "other@127.0.0.1"
+///   let assert Ok(6) =
+///     remote_call.run(length, on: other, with: "teapot", within: 5000)
+///   let assert [#("other@127.0.0.1", Ok(3))] =
+///     remote_call.run_all(length, on: [other], with: "cup", within: 5000)
+/// }
+/// ```
+pub fn function(
+  run: fn(argument) -> result,
+  argument argument: Codec(argument),
+  result result: Codec(result),
+) -> Function(argument, result) {
+  let serve = fn(term) {
+    case door.decode(argument, term) {
+      Ok(value) ->
+        codec.try_to_term(result, run(value)) |> result.map_error(BadResult)
+      Error(reason) -> Error(BadArgument(reason))
+    }
+  }
+  Function(serve, argument, result)
+}
+
+/// Runs a described function on a node, which may be this one, and waits for at
+/// most `milliseconds`. `function` has an example.
+pub fn run(
+  description: fn() -> Function(argument, result),
+  on node: String,
+  with argument: argument,
+  within milliseconds: Int,
+) -> Result(result, RunError) {
+  let function = description()
+  use request <- result.try(request(description, function.argument, argument))
+  call_with_timeout(node, server, "serve", request, milliseconds)
+  |> read_result(request, function.result)
+}
+
+/// As `run`, on several nodes at once. It returns each node with its result, in
+/// the order given, and waits for at most `milliseconds` in all.
+pub fn run_all(
+  description: fn() -> Function(argument, result),
+  on nodes: List(String),
+  with argument: argument,
+  within milliseconds: Int,
+) -> List(#(String, Result(result, RunError))) {
+  let function = description()
+  case request(description, function.argument, argument) {
+    Ok(request) -> {
+      let answers = multicall(nodes, server, "serve", request, milliseconds)
+      use answer <- list.map(answers)
+      #(answer.node, read_result(answer.result, request, function.result))
+    }
+    Error(error) -> list.map(nodes, fn(node) { #(node, Error(error)) })
+  }
+}
+
+const server = "remora_function"
+
+fn request(
+  description: fn() -> Function(argument, result),
+  codec: Codec(argument),
+  argument: argument,
+) -> Result(List(Dynamic), RunError) {
+  codec.try_to_term(codec, argument)
+  |> result.map_error(BadArgument)
+  |> result.try(make_request(description, _))
+}
+
+fn read_result(
+  answer: Result(Dynamic, RpcError),
+  request: List(Dynamic),
+  codec: Codec(result),
+) -> Result(result, RunError) {
+  use term <- result.try(read_answer(answer, request))
+  door.decode(codec, term) |> result.map_error(BadResult)
+}
+
+@external(erlang, "remora_function", "request")
+fn make_request(
+  description: fn() -> Function(argument, result),
+  argument: Dynamic,
+) -> Result(List(Dynamic), RunError)
+
+@external(erlang, "remora_function", "read_answer")
+fn read_answer(
+  answer: Result(Dynamic, RpcError),
+  request: List(Dynamic),
+) -> Result(Dynamic, RunError)
 
 /// Calls a function and waits for its result, for as long as
 /// `remora.with_call_timeout` says: 5 seconds at most if it says nothing.
@@ -231,6 +369,30 @@ pub fn describe_rpc_error(error: RpcError) -> String {
       <> text.no_such_atom(name)
     RpcAtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Unavailable(why) -> unavailable.describe(why)
+  }
+}
+
+/// The error as text, for a log or a user.
+///
+/// ```gleam
+/// import remora/remote_call
+///
+/// let assert "the function has not run, because of its argument: " <> _ =
+///   remote_call.describe_run_error(remote_call.BadArgument("expected Int"))
+/// ```
+pub fn describe_run_error(error: RunError) -> String {
+  case error {
+    NotPublic(module, function) ->
+      module
+      <> ":"
+      <> function
+      <> " is not public; return the description from a `pub fn` without "
+      <> "arguments, and pass that function itself"
+    BadArgument(reason) ->
+      "the function has not run, because of its argument: " <> reason
+    BadResult(reason) ->
+      "the function has run, but its result is unusable: " <> reason
+    CallFailed(error) -> describe_rpc_error(error)
   }
 }
 
