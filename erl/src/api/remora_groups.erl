@@ -88,15 +88,30 @@ closest(Group) -> closest(?SCOPE, Group).
 %% @doc The member to ask: one of this VM if there is one, else any. One on a node that drains only where there is no other.
 -spec closest(scope(), group()) -> {ok, pid()} | {error, no_member | not_running | {no_scope, scope()}}.
 closest(Scope, Group) ->
+    case (remora_mode:current()):joined_here(Scope, Group) of
+        {ok, [_ | _] = Joined} ->
+            Pid = any(Joined),
+            case node(Pid) =:= node() andalso remora_preference:is_there(node()) of
+                true -> {ok, Pid};
+                false -> closest_anywhere(Scope, Group)
+            end;
+        {ok, []} -> closest_anywhere(Scope, Group);
+        {error, _} = Error -> Error
+    end.
+
+closest_anywhere(Scope, Group) ->
     case members(Scope, Group) of
         {ok, []} -> {error, no_member};
         {ok, Pids} ->
             Nodes = lists:usort([node(Pid) || Pid <- Pids]),
             Ranks = maps:from_list([{Node, {not remora_preference:is_there(Node), Node =/= node()}} || Node <- Nodes]),
             Best = remora_preference:best([{maps:get(node(Pid), Ranks), Pid} || Pid <- Pids]),
-            {ok, lists:nth(rand:uniform(length(Best)), Best)};
+            {ok, any(Best)};
         {error, _} = Error -> Error
     end.
+
+any([Only]) -> Only;
+any(Pids) -> lists:nth(rand:uniform(length(Pids)), Pids).
 
 -spec members_fresh(group()) -> {ok, [pid()]} | {error, error()}.
 members_fresh(Group) -> members_fresh(?SCOPE, Group).

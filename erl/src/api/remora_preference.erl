@@ -51,9 +51,14 @@ rank(Node, Said, [_ | Rest], Rank) -> rank(Node, Said, Rest, Rank + 1).
 %% @doc And is about to stay: it does not drain. Without membership nobody is known not to.
 -spec is_there(node()) -> boolean().
 is_there(Node) ->
-    case {remora_membership:member(Node), remora_membership:metadata(Node)} of
-        {{ok, #{status := alive}}, {ok, Said}} -> not remora_services:is_draining(Said);
-        {{error, not_started}, _} -> true;
+    case remora_state:read_service(membership, fun() -> is_staying(atom_to_binary(Node)) end) of
+        {error, Why} -> Why =:= not_started;
+        IsStaying -> IsStaying
+    end.
+
+is_staying(Name) ->
+    case {ets:lookup(remora_members, Name), remora_services:metadata(Name, remora_members)} of
+        {[{_, alive, _, _, _}], {ok, Said}} -> not remora_services:is_draining(Said);
         _ -> false
     end.
 

@@ -11,7 +11,7 @@
 %%% of its code path.
 -module(remora_atoms).
 
--export([to_atom/1, existing/1, node/1, known_node/1, scope/1, learn_module/1]).
+-export([to_atom/1, existing/1, find/1, node/1, known_node/1, scope/1, learn_module/1]).
 -compile({no_auto_import, [node/1]}).
 -export_type([problem/0]).
 
@@ -34,10 +34,18 @@ to_atom(Text) ->
 %% @doc The same, and never makes one.
 -spec existing(binary()) -> {ok, atom()} | {error, {no_such_atom, binary()} | {too_long, binary()} | badarg}.
 existing(Text) when is_binary(Text) ->
-    try {ok, binary_to_existing_atom(Text)}
-    catch error:_ -> {error, why_not(Text)}
+    case find(Text) of
+        error -> {error, why_not(Text)};
+        Found -> Found
     end;
 existing(_) -> {error, badarg}.
+
+%% @private As existing/1, without the cost of a reason.
+-spec find(binary()) -> {ok, atom()} | error.
+find(Text) ->
+    try {ok, binary_to_existing_atom(Text, utf8)}
+    catch error:_ -> error
+    end.
 
 %% @private The name of a scope that is being started.
 -spec scope(binary()) -> {ok, atom()} | {error, problem()}.

@@ -4,8 +4,6 @@
 %%% The shape is that of pg's table: one process writes (`remora_store'; the row of the companion: `remora_server'),
 %%% everybody reads. A few numbers sit in one atomics array, so the common question "is it there?" costs no lookup:
 %%%
-%%%   running   1 from the moment that the first companion is up until remora stops; reads and writes are served
-%%%             (2 if that companion is hidden)
 %%%   up        1 while a companion answers, the mirror has all that it has, and the log is replayed; 0 when not;
 %%%             2 when not, and it is not yet told why
 %%%   backlog   1 while the companion has not acknowledged the whole log
@@ -15,6 +13,9 @@
 %%%   turn      since when one process asks alone, in ms of the system's time; 0: none does
 %%%   health    whether the companion answers this VM's beats (remora_silence)
 %%%   epoch     counts the connections to a companion; a version means something only within one
+%%%
+%%% Every lookup reads mode/0 and shares_global/0, so each is a persistent term, which is faster still. To replace an atom
+%%% there causes no global collection.
 %%%
 %%% Callers reach the companion only between live/0 and down/0. Nobody is told here: the writer says so to others
 %%% (remora_presence).
@@ -54,15 +55,16 @@
 -define(EPOCH, 3).
 -define(SHARED, 4).
 -define(TURN, 5).
--define(RUNNING, 6).
--define(BACKLOG, 7).
--define(HEALTH, 8).
--define(SCOPE_SUBSCRIPTIONS, 9).
--define(SHARES_GLOBAL, 10).
--define(ALWAYS_DIALS, 11).
--define(GROUP_SUBSCRIPTIONS, 12).
--define(NOTIFIED_VERSION, 13).
--define(CALL_TIMEOUT, 14).
+-define(BACKLOG, 6).
+-define(HEALTH, 7).
+-define(SCOPE_SUBSCRIPTIONS, 8).
+-define(ALWAYS_DIALS, 9).
+-define(GROUP_SUBSCRIPTIONS, 10).
+-define(NOTIFIED_VERSION, 11).
+-define(CALL_TIMEOUT, 12).
+
+-define(MODE, remora_state_mode).
+-define(SHARES_GLOBAL, remora_state_shares_global).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -73,7 +75,7 @@
 create(CallTimeout) ->
     remora_info = ets:new(remora_info, [set, public, named_table, {read_concurrency, true}]), % rows of what is said below
     persistent_term:get(?MODULE, none) =:= none andalso persistent_term:put(?MODULE, atomics:new(?CALL_TIMEOUT, [{signed, false}])),
-    ok = set_flag(?RUNNING, false),
+    ok = stopped(),
     ok = set_shares_global(false),
     ok = atomics:put(numbers(), ?UP, ?DOWN),
     ok = set_health(answering),
@@ -119,11 +121,11 @@ kept() ->
 
 %% @doc True also while the companion restarts.
 -spec is_running() -> boolean().
-is_running() -> number(?RUNNING) =/= 0.
+is_running() -> persistent_term:get(?MODE, stopped) =/= stopped.
 
 %% @doc Beside a hidden companion, this VM uses its own `global' and `pg', and calls functions by itself.
 -spec mode() -> stopped | visible | hidden.
-mode() -> element(number(?RUNNING) + 1, {stopped, visible, hidden}).
+mode() -> persistent_term:get(?MODE, stopped).
 
 %% @doc It takes effect with live/0.
 -spec set_hidden(boolean()) -> ok.
@@ -136,7 +138,7 @@ set_hidden(IsHidden) ->
 is_hidden() -> info(hidden, false).
 
 -spec stopped() -> ok.
-stopped() -> set_flag(?RUNNING, false).
+stopped() -> persistent_term:put(?MODE, stopped).
 
 -spec has_backlog() -> boolean().
 has_backlog() -> number(?BACKLOG) =:= 1.
@@ -168,7 +170,7 @@ open(Node, Creation, Line) ->
 -spec live() -> boolean().
 live() ->
     true = ets:insert(remora_info, {was_live, true}),
-    ok = atomics:put(numbers(), ?RUNNING, case is_hidden() of true -> 2; false -> 1 end),
+    ok = persistent_term:put(?MODE, case is_hidden() of true -> hidden; false -> visible end),
     atomics:exchange(numbers(), ?UP, ?LIVE) =/= ?LIVE.
 
 %% @doc Has one ever been, since the supervisor was started?
@@ -314,10 +316,10 @@ set_beats(Beats) ->
 
 %% @doc Whether this VM's own `global' has the cluster's names. Otherwise only its companion does.
 -spec shares_global() -> boolean().
-shares_global() -> number(?SHARES_GLOBAL) =:= 1.
+shares_global() -> persistent_term:get(?SHARES_GLOBAL, false).
 
 -spec set_shares_global(boolean()) -> ok.
-set_shares_global(Shares) -> set_flag(?SHARES_GLOBAL, Shares).
+set_shares_global(Shares) -> persistent_term:put(?SHARES_GLOBAL, Shares).
 
 %% @doc When the first registration began to wait for the cluster's names (remora_name_sync).
 -spec name_sync() -> not_begun | {since, Ms :: integer()} | done.

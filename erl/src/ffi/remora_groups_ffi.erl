@@ -39,19 +39,30 @@ leave_first(Scope, Group, [Door | Others]) ->
     end.
 
 -spec members(text(), text()) -> {ok, [pid()]} | {error, term()}.
-members(Scope, Group) -> in_group(Scope, Group, fun remora_groups:members/2).
+members(Scope, Group) -> read(Scope, Group, {ok, []}, fun remora_groups:members/2).
 
 -spec local_members(text(), text()) -> {ok, [pid()]} | {error, term()}.
-local_members(Scope, Group) -> in_group(Scope, Group, fun remora_groups:local_members/2).
+local_members(Scope, Group) -> read(Scope, Group, {ok, []}, fun remora_groups:local_members/2).
 
 -spec closest(text(), text()) -> {ok, pid()} | {error, term()}.
-closest(Scope, Group) -> in_group(Scope, Group, fun remora_groups:closest/2).
+closest(Scope, Group) -> read(Scope, Group, {error, no_member}, fun remora_groups:closest/2).
+
+%% To look for an atom costs more than to read a small group, so only an empty result leads to that.
+read(Scope, Group, Empty, Read) ->
+    case scope_atom(Scope) of
+        {ok, Atom} ->
+            case Read(Atom, Group) of
+                Empty -> in_group(Scope, Group, Read);
+                Result -> grouped(Scope, Result)
+            end;
+        {error, _} = Error -> Error
+    end.
 
 in_group(Scope, Group, Fun) -> in_scope(Scope, fun(S) -> Fun(S, group_term(S, Group)) end).
 
 %% The group that a text means: the one of that text, unless only the one of the atom has members.
 group_term(Scope, Group) ->
-    case remora_atoms:existing(Group) of
+    case remora_atoms:find(Group) of
         {ok, Atom} ->
             case remora_groups:members(Scope, Atom) =/= {ok, []} andalso remora_groups:members(Scope, Group) of
                 {ok, []} -> Atom;
@@ -103,8 +114,15 @@ stop_scope(Scope) -> in_scope(Scope, fun remora_groups:stop_scope/1).
 
 %% Only start_scope/1 may make an atom: a scope that is none here does not run here.
 in_scope(Scope, Fun) ->
-    case remora_atoms:existing(Scope) of
+    case scope_atom(Scope) of
         {ok, Atom} -> grouped(Scope, Fun(Atom));
+        {error, _} = Error -> Error
+    end.
+
+scope_atom(<<"pg">>) -> {ok, pg};
+scope_atom(Scope) ->
+    case remora_atoms:existing(Scope) of
+        {ok, _} = Found -> Found;
         {error, Reason} -> {error, atom_error(Reason)}
     end.
 

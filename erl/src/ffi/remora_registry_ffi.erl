@@ -55,7 +55,11 @@ close_door(_, _) -> false.
 
 %% Text first; then the atom of that text, which is how Erlang's own names are spelt.
 -spec whereis(text()) -> {ok, pid()} | {error, lookup_error()}.
-whereis(Name) -> looked_up(element(2, text_or_atom(Name, fun remora_registry:whereis/1))).
+whereis(Name) ->
+    case remora_registry:whereis(Name) of
+        {ok, _} = Found -> Found;
+        Missing -> looked_up(element(2, or_atom(Name, Missing, fun remora_registry:whereis/1)))
+    end.
 
 -spec whereis_fresh(text()) -> {ok, pid()} | {error, lookup_error()}.
 whereis_fresh(Name) -> looked_up(element(2, text_or_atom(Name, fun remora_registry:whereis_fresh/1))).
@@ -98,15 +102,18 @@ await_name_async(Owner, Name, Ms, Tell) ->
     nil.
 
 %% Also how it is spelt there.
-text_or_atom(Name, Find) ->
-    case {Find(Name), remora_atoms:existing(Name)} of
-        {{error, not_found} = None, {ok, Atom}} ->
+text_or_atom(Name, Find) -> or_atom(Name, Find(Name), Find).
+
+or_atom(Name, {error, not_found} = None, Find) ->
+    case remora_atoms:find(Name) of
+        {ok, Atom} ->
             case Find(Atom) of
                 {ok, _} = Found -> {Atom, Found};
                 {error, _} -> {Name, None}
             end;
-        {Result, _} -> {Name, Result}
-    end.
+        error -> {Name, None}
+    end;
+or_atom(Name, Result, _Find) -> {Name, Result}.
 
 looked_up({error, Reason}) when Reason =/= not_found -> {error, {unavailable, Reason}};
 looked_up(Result) -> Result.

@@ -254,9 +254,9 @@ stop_relays({error, _} = Error, _) -> Error.
 
 %% A scope that is no atom was never started.
 in(Scope, Do) ->
-    case remora_atoms:existing(Scope) of
+    case remora_atoms:find(Scope) of
         {ok, Atom} -> answer(Do(Atom));
-        {error, _} -> {error, {no_scope, Scope}}
+        error -> {error, {no_scope, Scope}}
     end.
 
 answer(ok) -> {ok, nil};

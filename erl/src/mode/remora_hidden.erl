@@ -4,7 +4,7 @@
 -module(remora_hidden).
 
 -export([whereis/1, whereis_fresh/2, names/0, register_all/2, name_poll_ms/0]).
--export([join/3, start_scope/1, recipients/2, members/2, members_fresh/2, groups/1]).
+-export([join/3, start_scope/1, recipients/2, members/2, members_fresh/2, joined_here/2, groups/1]).
 -export([route/1, companions_of/1, await_copy/2, send_joins/1, await_joins/1]).
 
 -define(NAMES_AT_ONCE, 64).
@@ -52,6 +52,9 @@ members(Scope, Group) ->
 
 -spec members_fresh(atom(), term()) -> remora_mode:read([pid()]).
 members_fresh(Scope, Group) -> members(Scope, Group).
+
+-spec joined_here(atom(), term()) -> remora_mode:read([pid()]).
+joined_here(Scope, Group) -> read_pg(Scope, fun() -> pg:get_local_members(Scope, Group) end).
 
 -spec groups(atom()) -> remora_mode:read([term()]).
 groups(Scope) -> read_pg(Scope, fun() -> remora_pg:groups(Scope) end).

@@ -24,13 +24,15 @@
 %% A companion that hangs or restarts sends no events, although this VM's `global' gets the name.
 -callback name_poll_ms() -> pos_integer().
 
-%% Groups. The last three are those of remora_groups.
+%% Groups. `members', `members_fresh' and `groups' are those of remora_groups.
 -callback join(Scope :: atom(), Group :: term(), [pid()]) -> remora_store:answer() | {error, not_local}.
 -callback start_scope(Scope :: atom()) -> remora_store:answer() | {error, name_taken}.
 -callback recipients(Scope :: atom(), Group :: term()) -> read([pid()]).
 -callback members(Scope :: atom(), Group :: term()) -> read([pid()]).
 -callback members_fresh(Scope :: atom(), Group :: term()) -> {ok, [pid()]} | {error, term()}.
 -callback groups(Scope :: atom()) -> read([term()]).
+%% The members that have joined on this VM, through remora or its own `pg'.
+-callback joined_here(Scope :: atom(), Group :: term()) -> read([pid()]).
 
 %% Who passes a remote call on.
 -callback route(remora_time:deadline()) -> companion | this_vm | remora_door:failure().

@@ -5,7 +5,7 @@
 -module(remora_visible).
 
 -export([whereis/1, whereis_fresh/2, names/0, register_all/2, name_poll_ms/0]).
--export([join/3, start_scope/1, recipients/2, members/2, members_fresh/2, groups/1]).
+-export([join/3, start_scope/1, recipients/2, members/2, members_fresh/2, joined_here/2, groups/1]).
 -export([route/1, companions_of/1, await_copy/2, send_joins/1, await_joins/1]).
 
 -define(FLUSH_MS, 2_000). % A companion that already hangs counts as silent by then.
@@ -87,6 +87,16 @@ members_fresh(Scope, Group) ->
         {ok, {error, Reason}} -> {error, Reason};
         {ok, _} -> {error, badarg};
         {error, _} = Error -> Error
+    end.
+
+-spec joined_here(atom(), term()) -> remora_mode:read([pid()]).
+joined_here(Scope, Group) -> remora_pg_rows:read(Scope, fun() -> read_joined(Scope, Group) end).
+
+%% The replica lists a join through this VM's own `pg' among those of other nodes.
+read_joined(Scope, Group) ->
+    case is_atom(Scope) andalso is_pid(erlang:whereis(Scope)) of
+        true -> [Pid || Pid <- remora_pg_rows:members(Scope, Group), node(Pid) =:= node()];
+        false -> remora_pg_rows:own(Scope, Group)
     end.
 
 -spec groups(atom()) -> remora_mode:read([term()]).

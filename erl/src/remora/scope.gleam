@@ -561,8 +561,10 @@ pub fn lookup(
   scope: Scope(key, metadata),
   key: key,
 ) -> Result(Entry(metadata), ScopeError) {
-  do_lookup(scope.name, codec.to_term(scope.keys, key))
-  |> result.try(entry(scope, _))
+  case do_lookup(scope.name, codec.to_term(scope.keys, key)) {
+    Ok(found) -> entry(scope, found)
+    Error(error) -> Error(error)
+  }
 }
 
 /// The names whose keys are text, or other binaries, that begin with it. It
@@ -913,9 +915,10 @@ fn entry(
   scope: Scope(key, metadata),
   found: #(Pid, Dynamic),
 ) -> Result(Entry(metadata), ScopeError) {
-  codec.from_term(scope.metadata, found.1)
-  |> result.map(Entry(found.0, _))
-  |> result.map_error(WrongMetadata)
+  case codec.from_term(scope.metadata, found.1) {
+    Ok(metadata) -> Ok(Entry(found.0, metadata))
+    Error(why) -> Error(WrongMetadata(why))
+  }
 }
 
 // ---- typed names ------------------------------------------------------------
