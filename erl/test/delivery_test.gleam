@@ -136,5 +136,7 @@ pub fn a_reply_that_cannot_be_sent_fails_the_call_at_once_test() {
   let assert Ok(Nil) = settings.set_max_message_size(1000)
   let assert Error(messaging.CallDown("the reply could not be sent: " <> _)) =
     place(remote)
+  let assert [messaging.Answer(_, Error(messaging.CallDown("the reply" <> _)))] =
+    messaging.call_all([remote], 5000, codec.int, Place("", 1, "", _))
   let assert True = process.is_alive(messaging.pid(remote))
 }

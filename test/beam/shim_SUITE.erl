@@ -746,6 +746,7 @@ frozen(Config) ->
     shim_ct:with(Vm, #{call_timeout => 300}, fun() ->
         [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
         ok = rcall(Vm, remora_registry, register, [frozen, Pid]),
+        Companion = rcall(Vm, remora_state, companion, []),
         shim_ct:freeze_unnoticed(Vm),
         try
             [begin
@@ -754,17 +755,18 @@ frozen(Config) ->
                  ?assert(Ms < 4_000)
              end || {M, F, A} <- [{remora_registry, register, [other, Pid]}, {remora_registry, unregister, [frozen]},
                                   {remora_registry, whereis_fresh, [frozen]}, {remora_groups, start_scope, [s]},
-                                  {remora_groups, members_fresh, [g]}, {remora_rpc, call, [node(Pid), erlang, node, []]},
-                                  {remora_rpc, call, [node(Pid), erlang, node, [], 200]},
+                                  {remora_groups, members_fresh, [g]}, {remora_rpc, call, [Companion, erlang, node, []]},
+                                  {remora_rpc, call, [Companion, erlang, node, [], 200]},
                                   {remora_cluster, ping, [node(Pid)]}, {remora, status, []}]],
             ?assertEqual({ok, Pid}, rcall(Vm, remora_registry, whereis, [frozen])),
+            ?assertEqual({ok, node(Pid)}, rcall(Vm, remora_rpc, call, [node(Pid), erlang, node, [], 30_000])),
             ?assertEqual(ok, rcall(Vm, remora_groups, join, [g, Pid])),
             ?assertEqual({ok, 1}, rcall(Vm, remora_groups, broadcast, [g, hello])),
             ?assertEqual([{error, timeout}, {error, timeout}],
                          rcall(Vm, remora_rpc, multicall, [[node(Pid), node(Pid)], erlang, node, [], 200]))
         after shim_ct:thaw_unnoticed(Vm)
         end,
-        wait_until(fun() -> {ok, node(Pid)} =:= rcall(Vm, remora_rpc, call, [node(Pid), erlang, node, []]) end, 5_000)
+        wait_until(fun() -> {ok, Companion} =:= rcall(Vm, remora_rpc, call, [Companion, erlang, node, []]) end, 5_000)
     end).
 
 %% The same where the connection to it is full: to send would suspend a process until it reads again, or is lost.
@@ -772,11 +774,12 @@ frozen_and_full(Config) ->
     Vm = vm(Config),
     shim_ct:with(Vm, #{call_timeout => 500}, fun() ->
         {Listener, ok} = rcall(Vm, shimnode, hear, [fun() -> ok end]),
+        Companion = rcall(Vm, remora_state, companion, []),
         shim_ct:freeze_unnoticed(Vm),
         try
             Results = run(Vm, fun() ->
                 Large = binary:copy(<<"x">>, 1_000_000),
-                Asked = [shimnode:in_background(fun() -> remora_rpc:call(node(), erlang, size, [Large]) end) || _ <- lists:seq(1, 30)],
+                Asked = [shimnode:in_background(fun() -> remora_rpc:call(Companion, erlang, size, [Large]) end) || _ <- lists:seq(1, 30)],
                 [shimnode:result(Pid) || Pid <- Asked]
                     ++ remora_rpc:multicall([node(), node()], erlang, node, [], 500)
                     ++ [remora_registry:register(full, Listener)]
@@ -786,7 +789,7 @@ frozen_and_full(Config) ->
             ?assertEqual([cast], shim_ct:heard(Vm, Listener, 1))
         after shim_ct:thaw_unnoticed(Vm)
         end,
-        wait_until(fun() -> {ok, node(Listener)} =:= rcall(Vm, remora_rpc, call, [node(Listener), erlang, node, []]) end, 10_000)
+        wait_until(fun() -> {ok, Companion} =:= rcall(Vm, remora_rpc, call, [Companion, erlang, node, []]) end, 10_000)
     end).
 
 %% A program of ours that runs, and answers nobody for its start_timeout, is replaced.

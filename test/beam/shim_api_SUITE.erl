@@ -9,7 +9,7 @@ cases() ->
     [names_are_global, taken_and_moved, names_of_any_term, dead_and_wrong, many_names, policies, await_a_name, names_told,
      via_tuples,
      groups_are_pg, members_several_times, groups_of_any_term, scopes, broadcasts, groups_told, member_ends,
-     rpc_results, rpc_failures, rpc_many, rpc_casts, telemetry_events,
+     rpc_results, rpc_failures, rpc_to_the_own_vm, drain_awaits_an_own_rpc, rpc_many, rpc_casts, telemetry_events,
      messages, calls, sizes,
      nodes_and_connections, connect_errors, nodes_told, events_told,
      atoms_stay, atom_budget, settings, correlation_ids, log_backends,
@@ -396,6 +396,45 @@ rpc_failures(Config) ->
     ?assert(Ms >= 190 andalso Ms < 4_000),
     ?assertEqual({error, badarg}, rcall(Vm, remora_rpc, call, [<<"node">>, erlang, node, []])),
     ?assertEqual({error, badarg}, rcall(Vm, remora_rpc, call, [Plain, erlang, node, no_list])).
+
+%% It fails as a call to another node does, and a timeout leaves the function running.
+rpc_to_the_own_vm(Config) ->
+    #{node := Plain} = plain(Config),
+    run(vm(Config), fun() ->
+        [?assertEqual(remora_rpc:call(Plain, M, F, A), remora_rpc:call(node(), M, F, A))
+         || {M, F, A} <- [{nomod, nofun, [1]}, {erlang, apply, [nomod, nofun, []]}, {erlang, '/', [1, 0]},
+                          {erlang, exit, [normal]}, {erlang, throw, [up]}, {erlang, error, [{erpc, timeout}]},
+                          {erlang, apply, [fun() -> exit(self(), kill) end, []]}, {erlang, group_leader, []}]],
+        ?assertEqual({error, timeout}, remora_rpc:call(node(), erlang, apply, [held(self()), []], 20)),
+        Function = receive {held, Pid} -> Pid end,
+        Monitor = monitor(process, Function),
+        Function ! go,
+        receive {'DOWN', Monitor, process, _, _} -> ok end,
+        ?assertEqual({messages, [went_on]}, process_info(self(), messages))
+    end).
+
+drain_awaits_an_own_rpc(Config) ->
+    run(vm(Config), fun() -> remora_state:mode() =:= visible andalso drain_beside_an_own_rpc() end).
+
+drain_beside_an_own_rpc() ->
+    Held = held(self()),
+    Caller = shimnode:in_background(fun() -> remora_rpc:call(node(), erlang, apply, [Held, []], infinity) end),
+    Function = receive {held, Pid} -> Pid end,
+    Report = {current_function, {remora_own_rpc, await_exit, 2}},
+    IsReported = fun() -> lists:any(fun(P) -> process_info(P, current_function) =:= Report end, processes()) end,
+    wait_until(IsReported, 30_000),
+    wait_until(fun() -> remora_cluster:drain(100) =:= {error, {left, [<<"1 calls are in flight">>]}} end, 30_000),
+    Function ! go,
+    ?assertEqual({ok, went_on}, shimnode:result(Caller)),
+    ?assertEqual(ok, remora_cluster:drain(30_000)),
+    ?assertNot(IsReported()),
+    ok = remora_cluster:undrain().
+
+held(Test) ->
+    fun() ->
+        Test ! {held, self()},
+        receive go -> Test ! went_on end
+    end.
 
 rpc_many(Config) ->
     {Vm, #{node := Other}, #{node := Plain}} = {vm(Config), other(Config), plain(Config)},

@@ -179,6 +179,7 @@ ok_or_error({error, _} = Error) -> Error.
 -spec drain(Within :: non_neg_integer()) -> ok | {error, {left, [binary()]} | timeout | not_running}.
 drain(Given) ->
     Within = max(0, min(Given, remora_options:drain_max())),
+    ok = remora_own_rpc:await_reports(),
     case remora_door:call(remora_door:drain(Within), Within + remora_state:call_timeout()) of
         {ok, ok} -> ok;
         {ok, {error, {left, Left}}} -> {error, {left, [unicode:characters_to_binary(Text) || Text <- Left]}};

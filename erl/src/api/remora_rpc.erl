@@ -5,7 +5,8 @@
 %%% companion's log line about the call.
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
-%%% is not connected to the node. A call that follows a cast takes that cast's route.
+%%% is not connected to the node. A call that follows a cast takes that cast's route. {@link call/5} to this VM does not
+%%% leave it.
 %%%
 %%% No call is sent twice. One that is in flight through a companion that is lost returns
 %%% `{badrpc, companion_down}', and may have run.
@@ -29,7 +30,7 @@
     module :: module(),
     function :: atom(),
     args :: [term()],
-    deadline :: remora_time:deadline()
+    deadline = infinity :: remora_time:deadline()
 }).
 
 %% @equiv call(Node, Module, Function, Args, 5_000)
@@ -42,15 +43,25 @@ call(Node, Module, Function, Args, Timeout) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Began = erlang:monotonic_time(),
-            Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
-            Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
-            Send = fun() -> send(request(Node, Call), Deadline) end,
-            Outcome = offer(route_to(Node, route(Deadline), Deadline), Send, Deadline),
-            Result = remora_rpc_route:note_result(Node, complete(Node, Call, Outcome)),
+            Call = #call{module = Module, function = Function, args = Args},
+            Result = remora_rpc_route:note_result(Node, run(Node, Call, Timeout)),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
     end.
+
+run(Node, #call{module = Module, function = Function, args = Args} = Call, Timeout)
+  when Node =:= node(), length(Args) =< ?ARITY_MAX ->
+    Run = fun() -> remora_own_rpc:call({Module, Function, Args}, Timeout) end,
+    case remora_state:is_running() of
+        true -> logged(Node, Call, remora_trace:keep_token(Run));
+        false -> {error, not_running}
+    end;
+run(Node, Untimed, Timeout) ->
+    Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
+    Call = Untimed#call{deadline = Deadline},
+    Send = fun() -> send(request(Node, Call), Deadline) end,
+    complete(Node, Call, offer(route_to(Node, route(Deadline), Deadline), Send, Deadline)).
 
 route(Deadline) -> (remora_mode:current()):route(Deadline).
 
@@ -93,10 +104,12 @@ fall_back(Tag, Node, #call{module = Module, function = Function, args = Args}, n
 fall_back(_Tag, _Node, _Call, Outcome) -> Outcome.
 
 result(Tag, Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
-    Answer = remora_trace:keep_token(fun() -> remora_erpc:await(Tag, Request, Deadline) end),
-    _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
-    Answer;
+    logged(Node, Call, remora_trace:keep_token(fun() -> remora_erpc:await(Tag, Request, Deadline) end));
 result(_Tag, _Node, _Call, Outcome) -> answer(Outcome).
+
+logged(Node, Call, Answer) ->
+    _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
+    Answer.
 
 log_call(Node, #call{module = Module, function = Function, args = Args}, Answer, Meta) ->
     Outcome = case Answer of {ok, _} -> ok; {error, Reason} -> Reason end,

@@ -2,8 +2,8 @@
 %%% @private
 -module(remora_erpc).
 
--export([call/5, multicall/5, call_all/2, request/3, await/3]).
--export_type([request/0]).
+-export([call/5, multicall/5, call_all/2, request/3, await/3, poll/3]).
+-export_type([request/0, answer/0]).
 
 -type answer() :: {ok, Result :: term()} | {error, Reason :: term()}.
 -opaque request() :: {node(), remora_proxy:call(), remora_proxy:request()}.
@@ -30,10 +30,22 @@ call_all(Calls, Timeout) ->
 request(Tag, Node, Call) -> {Node, Call, remora_proxy:send_request(Tag, Node, Call)}.
 
 -spec await(remora_replies:tag(), request(), remora_time:deadline()) -> answer().
-await(Tag, {Node, {Module, Function, Args}, Request}, Deadline) ->
-    try {ok, remora_proxy:receive_response(Tag, Request, remora_time:left(Deadline))}
+await(Tag, {_Node, _Call, Proxied} = Request, Deadline) ->
+    case poll(Tag, Request, remora_time:left(Deadline)) of
+        pending ->
+            ok = remora_proxy:cancel(Proxied),
+            {error, timeout};
+        Answer ->
+            Answer
+    end.
+
+%% @doc A request that is `pending' must still be awaited.
+-spec poll(remora_replies:tag(), request(), timeout()) -> answer() | pending.
+poll(Tag, {Node, {Module, Function, Args}, Request}, Timeout) ->
+    try remora_proxy:wait_response(Tag, Request, Timeout) of
+        {response, Result} -> {ok, Result};
+        no_response -> pending
     catch
-        error:{erpc, timeout} -> {error, timeout};
         error:{erpc, noconnection} -> {error, {nodedown, Node}};
         error:{erpc, Reason} -> {error, {badrpc, Reason}};
         error:{exception, undef, [{Module, Function, Args, []} | _]} -> {error, {undef, {Module, Function, length(Args)}}};

@@ -2,10 +2,12 @@
 %%%
 %%% A full connection suspends any process that sends, monitors or demonitors over it, and no timeout
 %%% ends that. A proxy process does these for the caller, and is killed when the time is over.
+%%% From OTP 25.3 on, the flag `async_dist' lets the caller of ask/3 set and end its own monitor, so
+%%% only a message that finds the connection full needs a proxy.
 %%% @private
 -module(remora_proxy).
 
--export([ask/3, call/5, send_request/3, receive_response/3, cancel/1]).
+-export([ask/3, call/5, send_request/3, wait_response/3, receive_response/3, cancel/1]).
 %% These are spawned.
 -export([stand_in/2, run/3]).
 
@@ -14,40 +16,89 @@
 -define(LARGE_BYTES, 4096).
 
 -type call() :: {module(), atom(), Args :: [term()]}.
--type request() :: {Proxy :: pid(), Monitor :: reference()}.
+-type request() :: {Proxy :: pid() | none, Monitor :: reference()}.
 -type outcome() :: {reply, term()} | {down, Reason :: term()} | timeout.
+-type flag() :: {was, boolean()} | unchanged | unsupported.
+
+%% At the end of a function of its own, the compiler would clear the mailbox's mark for the alias.
+-compile({inline, [forget/2]}).
 
 -dialyzer({no_improper_lists, await_reply/2}).
+%% Before OTP 25.3, the specification of process_flag/2 lacks `async_dist'.
+-dialyzer({nowarn_function, [set_async/1, restore_async/1]}).
 
 %% @doc Sends Pid the message that Make builds around an alias, and awaits the reply of a
 %% `gen_server' or of remora_reply.
 -spec ask(pid(), Make :: fun((reference()) -> {ok, term()} | {error, Why}), timeout()) ->
     outcome() | {error, Why}.
 ask(Pid, Make, Timeout) ->
-    Target = case node(Pid) =:= node() of
-                 true -> Pid;
-                 false -> spawn(?MODULE, stand_in, [self(), Pid])
+    Flag = set_async(Pid),
+    Target = case Flag of
+                 unsupported -> spawn(?MODULE, stand_in, [self(), Pid]);
+                 _ -> Pid
              end,
     Alias = monitor(process, Target, [{alias, reply_demonitor}]),
+    ok = restore_async(Flag),
     try Make(Alias) of
         {ok, Message} ->
-            Target ! Message,
-            case await_reply(Alias, Timeout) of
-                timeout ->
-                    true = demonitor(Alias, [flush]),
-                    await_reply(Alias, 0);
-                Outcome -> Outcome
-            end;
+            Proxy = send(Target, Message),
+            Outcome = await_outcome(Target, Alias, Timeout),
+            _ = Proxy =:= none orelse exit(Proxy, kill),
+            Outcome;
         {error, _} = Error ->
-            true = demonitor(Alias, [flush]),
+            ok = forget(Target, Alias),
             Error
     catch
         Class:Reason:Stack ->
-            true = demonitor(Alias, [flush]),
+            ok = forget(Target, Alias),
             erlang:raise(Class, Reason, Stack)
     after
         Target =:= Pid orelse exit(Target, kill)
     end.
+
+%% Returns the proxy that waits for room. Without a connection, the caller's monitor fires.
+-spec send(pid(), term()) -> pid() | none.
+send(Pid, Message) ->
+    case erlang:send(Pid, Message, [nosuspend, noconnect]) of
+        nosuspend ->
+            Proxy = spawn(?MODULE, stand_in, [self(), Pid]),
+            Proxy ! Message,
+            Proxy;
+        _ ->
+            none
+    end.
+
+-spec await_outcome(pid(), reference(), timeout()) -> outcome().
+await_outcome(Target, Alias, Timeout) ->
+    case await_reply(Alias, Timeout) of
+        timeout ->
+            ok = forget(Target, Alias),
+            await_reply(Alias, 0);
+        Outcome ->
+            Outcome
+    end.
+
+-spec forget(pid(), reference()) -> ok.
+forget(Target, Alias) ->
+    Flag = set_async(Target),
+    true = demonitor(Alias, [flush]),
+    restore_async(Flag).
+
+%% Until the flag is restored, signals to Pid do not suspend the caller.
+-spec set_async(pid()) -> flag().
+set_async(Pid) when node(Pid) =:= node() ->
+    unchanged;
+set_async(_Pid) ->
+    try {was, process_flag(async_dist, true)}
+    catch error:badarg -> unsupported
+    end.
+
+-spec restore_async(flag()) -> ok.
+restore_async({was, Value}) ->
+    _ = process_flag(async_dist, Value),
+    ok;
+restore_async(_Flag) ->
+    ok.
 
 -spec await_reply(reference(), timeout()) -> outcome().
 await_reply(Alias, Timeout) ->
@@ -83,6 +134,11 @@ call(Node, Module, Function, Args, Timeout) ->
 
 %% @doc As `erpc:send_request/4'. The proxy exits with the caller, which cancels a native function.
 -spec send_request(remora_replies:tag(), node(), call()) -> request().
+send_request(Tag, Node, {Module, Function, Args}) when Node =:= node() ->
+    %% The function may run in this new process, so a timeout must not kill it.
+    Call = fun() -> erpc:call(Node, Module, Function, Args) end,
+    {_, Monitor} = remora_replies:spawn_monitor(Tag, ?MODULE, run, [Node, 0, Call]),
+    {none, Monitor};
 send_request(Tag, Node, {Module, Function, Args}) ->
     Caller = self(),
     Call = fun() ->
@@ -111,13 +167,21 @@ run(Node, Bytes, Run) ->
 
 %% @doc As `erpc:receive_response/2'.
 -spec receive_response(remora_replies:tag(), request(), timeout()) -> term().
-receive_response(Tag, {_Proxy, Monitor} = Request, Timeout) ->
-    case remora_replies:await(Tag, Monitor, Timeout) of
-        {down, Reason} ->
-            outcome(Reason);
-        timeout ->
+receive_response(Tag, Request, Timeout) ->
+    case wait_response(Tag, Request, Timeout) of
+        {response, Result} ->
+            Result;
+        no_response ->
             ok = cancel(Request),
             error({erpc, timeout})
+    end.
+
+%% @doc As `erpc:wait_response/2'.
+-spec wait_response(remora_replies:tag(), request(), timeout()) -> {response, term()} | no_response.
+wait_response(Tag, {_Proxy, Monitor}, Timeout) ->
+    case remora_replies:await(Tag, Monitor, Timeout) of
+        {down, Reason} -> {response, outcome(Reason)};
+        timeout -> no_response
     end.
 
 %% Returns or raises what the proxy with this exit reason did.
@@ -130,5 +194,5 @@ outcome(Reason) -> exit({signal, Reason}).
 -spec cancel(request()) -> ok.
 cancel({Proxy, Monitor}) ->
     true = demonitor(Monitor, [flush]),
-    true = exit(Proxy, kill),
+    _ = Proxy =:= none orelse exit(Proxy, kill),
     ok.

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_messaging_ffi).
 
--export([send/2, send_name/2, call/3, call_all/2, call_server/3, actor_pid/1,
+-export([send/2, send_name/2, call/3, call_all/3, call_server/3, actor_pid/1,
          rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
 
 -import(remora_shared_ffi, [done/1, with_atoms/3, atom_error/1]).
@@ -11,6 +11,7 @@
 -define(REPLY, remora_reply). % {remora_reply, Alias, Term}: the answer; see remora_reply
 
 -type text() :: binary().
+-type target() :: {pid(), Subject :: term()}.
 -type make_term() :: fun((Address :: term()) -> {ok, term()} | {error, Why :: text()}).
 
 %% ---- messaging ------------------------------------------------------------------------------------------------------
@@ -29,7 +30,7 @@ send_name(Name, Term) ->
 %% The answer comes to an alias, which ends with it, with the time, or with the process that was asked.
 -spec call(pid(), integer(), make_term()) -> {ok, term()} | {error, term()}.
 call(Pid, Ms, MakeTerm) ->
-    Make = fun(Alias) -> request(MakeTerm, remora_reply:address(Alias, remora_settings_ffi:correlation_id())) end,
+    Make = fun(Alias) -> request(MakeTerm(remora_reply:address(Alias, remora_settings_ffi:correlation_id()))) end,
     case remora_proxy:ask(Pid, Make, remora_barrier:await([node(Pid)], remora_time:limited(Ms))) of
         {reply, Answer} -> {ok, Answer};
         {down, Reason} -> call_failed(Pid, {call_down, down_reason(Reason)});
@@ -37,8 +38,8 @@ call(Pid, Ms, MakeTerm) ->
         {error, _} = Error -> call_result(Error)
     end.
 
-request(MakeTerm, Address) ->
-    case MakeTerm(Address) of
+request(Encoded) ->
+    case Encoded of
         {ok, Term} ->
             case remora_messaging:check_size(Term) of
                 ok -> {ok, Term};
@@ -57,18 +58,30 @@ call_failed(Pid, Reason) ->
     end,
     {error, Reason}.
 
-%% Each with the function that makes its message.
--spec call_all([{{pid(), Subject :: term()}, make_term()}], integer()) -> [{pid(), {ok, term()} | {error, term()}}].
-call_all(Asked, Ms) ->
-    Makers = maps:from_list(Asked),
+%% Make has the request, and gets each target's codec. Both are copied to the processes that ask, so each only once.
+-spec call_all([{target(), Codec}], fun((target(), Codec, Address :: term()) -> {ok, term()} | {error, text()}), integer()) ->
+    [{pid(), {ok, term()} | {error, term()}}].
+call_all(Asked, Make, Ms) ->
+    {Positions, Codecs} = number_codecs(Asked, [], 0, []),
     Correlation = remora_settings_ffi:correlation_id(),
-    Question = fun(Targets) -> question(maps:with(Targets, Makers), Correlation) end,
+    Question = fun(Targets) -> question(maps:with(Targets, Positions), Codecs, Make, Correlation) end,
     Left = remora_barrier:await([node(Pid) || {{Pid, _}, _} <- Asked], remora_time:limited(Ms)),
-    Answers = maps:from_list(remora_ask:all(maps:keys(Makers), Question, Left)),
+    Answers = maps:from_list(remora_ask:all(maps:keys(Positions), Question, Left)),
     [{Pid, call_result(maps:get(Target, Answers))} || {{Pid, _} = Target, _} <- Asked].
 
-question(Makers, Correlation) ->
-    {fun(Target, Ref) -> request(maps:get(Target, Makers), remora_reply:address(Ref, Correlation)) end,
+%% Neighbours with the same codec, such as the members of a group, share its position.
+number_codecs([], Positions, _Count, Codecs) ->
+    {maps:from_list(lists:reverse(Positions)), list_to_tuple(lists:reverse(Codecs))};
+number_codecs([{Target, Codec} | Asked], Positions, Count, [Codec | _] = Codecs) ->
+    number_codecs(Asked, [{Target, Count} | Positions], Count, Codecs);
+number_codecs([{_, Codec} | _] = Asked, Positions, Count, Codecs) ->
+    number_codecs(Asked, Positions, Count + 1, [Codec | Codecs]).
+
+question(Positions, Codecs, Make, Correlation) ->
+    {fun(Target, Ref) ->
+             Codec = element(maps:get(Target, Positions), Codecs),
+             request(Make(Target, Codec, remora_reply:address(Ref, Correlation)))
+     end,
      fun({?REPLY, Ref, Answer}) -> {Ref, Answer};
         (_) -> no
      end}.
@@ -98,14 +111,20 @@ rpc(Node, Module, Function, Args) -> rpc(Node, Module, Function, Args, remora_st
 
 -spec rpc(text(), text(), text(), [term()], integer()) -> {ok, term()} | {error, term()}.
 rpc(Node, Module, Function, Args, Ms) ->
-    learn(Module, Function),
-    with_rpc_atoms([Node, Module, Function],
-                   fun([N, M, F]) -> rpc_result(Node, remora_rpc:call(N, M, F, Args, remora_time:limited(Ms))) end).
+    with_target(Node, Module, Function,
+                fun([N, M, F]) -> rpc_result(Node, remora_rpc:call(N, M, F, Args, remora_time:limited(Ms))) end).
 
 -spec rpc_cast(text(), text(), text(), [term()]) -> {ok, nil} | {error, term()}.
 rpc_cast(Node, Module, Function, Args) ->
-    learn(Module, Function),
-    with_rpc_atoms([Node, Module, Function], fun([N, M, F]) -> rpc_result(Node, done(remora_rpc:cast(N, M, F, Args))) end).
+    with_target(Node, Module, Function, fun([N, M, F]) -> rpc_result(Node, done(remora_rpc:cast(N, M, F, Args))) end).
+
+with_target(Node, Module, Function, Fun) ->
+    case {remora_atoms:find(Node), remora_atoms:find(Module), remora_atoms:find(Function)} of
+        {{ok, N}, {ok, M}, {ok, F}} -> Fun([N, M, F]);
+        _ ->
+            learn(Module, Function),
+            with_rpc_atoms([Node, Module, Function], Fun)
+    end.
 
 %% Those whose names cannot be said are not asked; the others all at once.
 -spec rpc_multicall([text()], text(), text(), [term()], integer()) -> [{answer, text(), {ok, term()} | {error, term()}}].

@@ -352,13 +352,12 @@ pub fn call_all(
   expecting answer: Codec(reply),
   sending make_message: fn(ReplyTo(reply)) -> message,
 ) -> List(Answer(reply)) {
-  let asked =
-    list.map(remotes, fn(remote) {
-      #(target(remote), fn(address) {
-        encode_for(remote, make_message(ReplyTo(address, answer)))
-      })
-    })
-  list.map(call_terms(asked, milliseconds), fn(answered) {
+  let asked = list.map(remotes, fn(remote) { #(target(remote), remote.codec) })
+  let make_term = fn(target: Target, codec, address) {
+    Remote(target.0, target.1, codec)
+    |> encode_for(make_message(ReplyTo(address, answer)))
+  }
+  list.map(call_terms(asked, make_term, milliseconds), fn(answered) {
     Answer(answered.0, result.try(answered.1, read_answer(_, answer)))
   })
 }
@@ -539,7 +538,8 @@ fn call_term(
 
 @external(erlang, "remora_messaging_ffi", "call_all")
 fn call_terms(
-  asked: List(#(Target, fn(Dynamic) -> Result(Dynamic, String))),
+  asked: List(#(Target, Codec(message))),
+  make_term: fn(Target, Codec(message), Dynamic) -> Result(Dynamic, String),
   milliseconds: Int,
 ) -> List(#(Pid, Result(Dynamic, CallError)))
 
