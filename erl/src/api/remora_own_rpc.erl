@@ -17,12 +17,11 @@ call(Call, Timeout) ->
 
 -spec call(remora_replies:tag(), remora_proxy:call(), timeout()) -> remora_erpc:answer().
 call(Tag, Call, Timeout) ->
-    Deadline = remora_time:deadline(Timeout),
     Request = remora_erpc:request(Tag, node(), Call),
     case remora_erpc:poll(Tag, Request, ?UNREPORTED_MS) of
         pending ->
             Reporter = spawn(?MODULE, report, [self()]),
-            Answer = remora_erpc:await(Tag, Request, Deadline),
+            Answer = remora_erpc:await(Tag, Request, remora_time:deadline(Timeout)),
             true = exit(Reporter, kill),
             Answer;
         Answer ->
