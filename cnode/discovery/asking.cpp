@@ -24,6 +24,7 @@ asking::asking(source what, std::size_t slot, context about, options const& o)
 
 void asking::begin(question_id& last_id, base::time_point now, options const& o, effects& out) {
   again_ = false;
+  asked_at_ = now;
   nodes_.clear();
   kept_.clear();
   troubles_.clear();
@@ -79,9 +80,10 @@ void asking::receive_events(std::string_view bytes) {
   if (kubernetes_) kubernetes_->list().receive(bytes);
 }
 
-bool asking::apply_events(limits const& limit) {
+bool asking::apply_events(base::time_point now, limits const& limit) {
   auto p = kubernetes_->read_events(about_.own_node, limit);
   if (!p) return false;
+  asked_at_ = now;
   nodes_.clear(); // A pause may have left a part of an answer.
   kept_.clear();
   troubles_.clear();

@@ -44,6 +44,7 @@ public:
   void list_awaited(std::vector<awaited_answer>& out) const;
   std::span<std::string const> nodes_so_far() const { return nodes_; }
   bool wants_again() const { return again_; }
+  base::time_point asked_at() const { return asked_at_; } // The listing is at least as new as this.
 
   bool asks(question_id id) const { return open_.contains(id); }
   bool stands(question_id id) const { return standing_ == id; }
@@ -69,8 +70,8 @@ public:
   // A Kubernetes watch reports each change, so the list need not be fetched again.
   void receive_events(std::string_view bytes);
   bool has_events() const { return kubernetes_ && kubernetes_->list().has_events(); }
-  bool
-  apply_events(limits const& limit); // True: take() has the new listing. False: the source must be asked.
+  // True: take() has the new listing. False: the source must be asked.
+  bool apply_events(base::time_point now, limits const& limit);
 
   // What stands: set up if it is not, at each round, until it works.
   void stand(question_id& last_id, effects& out);
@@ -111,6 +112,7 @@ private:
   context about_;
   std::map<question_id, open_question> open_; // asked later: has more time
   bool again_ = false;
+  base::time_point asked_at_{};
   std::vector<std::string> nodes_;
   std::vector<std::string> kept_;
   std::vector<failed> troubles_;

@@ -290,7 +290,7 @@ void core::machine::go_on() {
 void core::machine::begin_dialling() {
   for (auto& [name, n] : nodes_.all()) {
     if (n.listed()) continue;
-    dialler_.drop_if_missing(n, now_, *out_); // what failed is tried again
+    dialler_.drop_if_missing(n, now_, *out_); // what failed or was too new is tried again
     perhaps_idle_.push_back(name);
   }
   dialler_.begin_waiting();
@@ -394,7 +394,7 @@ void core::machine::take_listing(asking& s) {
   if (!l.trouble) {
     s.has_answered = true;
     if (!l.nodes.empty() || !l.kept.empty())
-      for (auto* const n : nodes_.miss(s.slot(), s.answers, o_.grace)) unlisted(*n);
+      for (auto* const n : nodes_.miss(s.slot(), s.answers, s.asked_at(), o_.grace)) unlisted(*n);
   }
   // Some name servers fail for one family only. As for glibc, the addresses of the other are an answer.
   if (!l.nodes.empty() && asks_for_both_families(s.what(), self_.node)) s.has_answered = true;
@@ -407,7 +407,7 @@ void core::machine::take_listing(asking& s) {
 // Events wait for a list that is in flight, because it may be older than they are.
 void core::machine::follow_events(asking& s) {
   if (state_ != state::running || s.open() || !s.has_events()) return;
-  if (s.apply_events(o_.limit))
+  if (s.apply_events(now_, o_.limit))
     take_listing(s);
   else
     ask_between_polls(s);

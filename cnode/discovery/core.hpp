@@ -17,7 +17,8 @@
 //    the source has dropped that node. (A multicast group never gives a complete answer: a member that falls silent
 //    is not dialled any more, and is not disconnected.)
 //  - A node is disconnected only when no source lists it, at least one source has dropped it, and discovery made the
-//    link. The application's own VM is never disconnected; with keep_missing_nodes no node is.
+//    link before that source was last asked. The application's own VM is never disconnected; with keep_missing_nodes no
+//    node is.
 //  - A listed node whose connection is lost is dialled at once, and then with growing pauses. A refresh and a new
 //    node do not wait for such a pause; a poll does.
 //  - A round ends when its attempts have ended, after dial_timeout at the latest. A refresh joins a round that is still

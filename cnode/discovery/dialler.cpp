@@ -152,7 +152,6 @@ void dialler::up(known_node& n, side s, bool dialled_here, base::time_point now,
   n.reported_at.reset();
   if (peers_wait) out.emplace_back(probe_report{.node = n.name, .is_found = true});
   if (s == side::companion) reconsider(n, now);
-  drop_if_missing(n, now, out);
 }
 
 void dialler::down(known_node& n, side s, std::string const& reason, base::time_point now, effects& out) {
@@ -253,6 +252,8 @@ void dialler::drop_if_missing(known_node& n, base::time_point now, effects& out)
   if (!n.missing() || o_->keep_missing_nodes || n.name == app_ || n.name == own_) return;
   for (auto const s : each_side) {
     if (n.of(s).at != phase::up || !n.of(s).ours) continue;
+    // An answer can take seconds, and says nothing of a node that has started again meanwhile.
+    if (n.of(s).up_since > n.gone_as_of) continue;
     move(n, s, phase::dropping, now + o_->dial_timeout + outcome_slack);
     out.emplace_back(disconnect{s, n.name});
   }

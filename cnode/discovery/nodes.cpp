@@ -33,6 +33,7 @@ known_nodes::outcome known_nodes::mention_by(std::size_t slot, std::string_view 
   }
   m.missed = 0;
   m.answer = number;
+  m.is_dropped = false;
   return {n, fresh};
 }
 
@@ -54,15 +55,18 @@ void known_nodes::unlist(mention& m, known_node& n) {
   if (--n.listed_by == 0) --listed_count_;
 }
 
-std::vector<known_node*> known_nodes::miss(std::size_t slot, std::uint64_t number, unsigned grace) {
+std::vector<known_node*> known_nodes::miss(std::size_t slot, std::uint64_t number, base::time_point asked_at,
+                                           unsigned grace) {
   std::vector<known_node*> out;
   for (auto& [name, n] : all_) {
     if (n.by.size() <= slot) continue;
     auto& m = n.by[slot];
-    if (!m.listed || m.answer == number || ++m.missed < grace) continue;
-    unlist(m, n);
-    n.gone = true;
-    if (!n.listed()) out.push_back(&n);
+    if (m.listed && m.answer != number && ++m.missed >= grace) {
+      unlist(m, n);
+      m.is_dropped = n.gone = true;
+      if (!n.listed()) out.push_back(&n);
+    }
+    if (m.is_dropped) n.gone_as_of = std::max(n.gone_as_of, asked_at);
   }
   return out;
 }

@@ -57,6 +57,7 @@ struct mention { // of one source
   bool listed = false;
   unsigned missed = 0;
   std::uint64_t answer = 0; // the last one that had it
+  bool is_dropped = false;
 };
 
 struct known_node {
@@ -65,6 +66,7 @@ struct known_node {
   std::vector<mention> by{}; // by the slot of the source
   std::size_t listed_by = 0;
   bool gone = false;
+  base::time_point gone_as_of{}; // A source that has dropped it was last asked then, and still omitted it.
   bool is_newcomer = false;
   std::optional<base::time_point> rests_until{}; // it has left in order
   std::array<link, 2> links{};
@@ -100,7 +102,8 @@ public:
   void keep_connected(std::size_t slot, std::uint64_t number);
 
   // After a complete answer of the source: the nodes that it has dropped now and that no other source lists.
-  std::vector<known_node*> miss(std::size_t slot, std::uint64_t number, unsigned grace);
+  std::vector<known_node*> miss(std::size_t slot, std::uint64_t number, base::time_point asked_at,
+                                unsigned grace);
 
   // The source lists it no more, for a reason that says nothing of the node. True: nobody does.
   bool withdraw(std::size_t slot, known_node& n);

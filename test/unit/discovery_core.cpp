@@ -499,14 +499,37 @@ TEST_CASE("discovery: the companion never leaves its own app") {
   }
 }
 
-TEST_CASE("discovery: an attempt that succeeds after its node has gone missing is ended") {
+TEST_CASE("discovery: an attempt that succeeds after its node has gone missing is ended by the next answer") {
   paper p(with(custom_only(), [](options& o) { o.grace = 1; }));
   p.start();
   p.lists(1, {"b@h", "c@h"});
   p.up("c@h");
   CHECK(paper::count(p.pass(7250ms), "ask 2 list_by_app") == 1); // the round gave b up, the host has not
   CHECK(p.lists(2, {"c@h"}) == lines{"tell refreshed ok [c@h]"});
-  CHECK(p.up("b@h") == lines{"disconnect companion b@h"});
+  CHECK(p.up("b@h").empty());
+  p.pass(5s);
+  CHECK(p.lists(3, {"c@h"}) == lines{"disconnect companion b@h"});
+}
+
+TEST_CASE("discovery: a slow answer does not disconnect a node that has restarted since it was asked") {
+  paper p(with(custom_only(), [](options& o) { o.grace = 1; }));
+  p.start();
+  p.lists(1, {"b@h", "c@h"});
+  p.up("b@h");
+  p.up("c@h");
+  CHECK(paper::count(p.pass(5s), "ask 2 list_by_app") == 1);
+  CHECK(p.down("b@h") == lines{"connect companion b@h"});
+  p.pass(1s);
+  p.up("b@h");
+  CHECK(p.lists(2, {"c@h"}) == lines{"tell refreshed ok [c@h]"});
+  p.pass(5s);
+  SUBCASE("the next answer lists it") {
+    CHECK(p.lists(3, {"b@h", "c@h"}) == lines{"tell refreshed ok [b@h c@h]"});
+  }
+  SUBCASE("the next answer omits it too") { CHECK(p.lists(3, {"c@h"}) == lines{"disconnect companion b@h"}); }
+  SUBCASE("the next answer is empty") {
+    CHECK(paper::count(p.lists(3, {}), "disconnect companion b@h") == 0);
+  }
 }
 
 TEST_CASE("discovery: a node that is listed again while it is disconnected is dialled again") {
