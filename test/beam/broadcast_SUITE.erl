@@ -13,7 +13,7 @@ cases() ->
      sees_earlier_joins_and_leaves, large_scope_group_changes, bad_options,
      off_heap_members_keep_the_order, delivery_asks_no_member, forgotten_members_keep_the_order,
      subjects_cost_the_same_in_any_group, unchanged_members_are_sorted_once,
-     relays_are_bypassed_in_order, many_groups, flood_loses_nothing,
+     relays_are_bypassed_in_order, relays_share_their_codec, many_groups, flood_loses_nothing,
      paused_node_holds_senders_at_the_limit, full_connection_keeps_order_and_timeouts, restarts,
      native_member, lost_connection_is_reported].
 
@@ -287,6 +287,33 @@ relays_are_bypassed_in_order(Config) ->
         lists:foreach(fun remora_relay:stop/1, Relays)
     end),
     wait_until(fun() -> rcall(peer(1, Config), ets, info, [remora_broadcast_members, size]) =:= 0 end, ?WAIT).
+
+%% The first relays start together, as after a deploy. The last codec exceeds what a VM shares.
+relays_share_their_codec(Config) ->
+    run(peer(1, Config), fun() ->
+        Self = self(),
+        Start = fun(Codec) ->
+                        Decode = fun(Term) -> {ok, {Term, tuple_size(Codec)}} end,
+                        Forward = {forward, Decode, fun(Value) -> Self ! Value, nil end},
+                        {ok, Relay} = remora_relay:door(Self, {name, "typed"}, Forward),
+                        Relay
+                end,
+        Memory = fun(Relay) ->
+                         Relay ! hello,
+                         receive {hello, _} -> garbage_collect(Relay) end,
+                         {memory, Bytes} = process_info(Relay, memory),
+                         remora_relay:stop(Relay),
+                         Bytes
+                 end,
+        Small = Memory(Start({})),
+        #{count := Before} = persistent_term:info(),
+        Large = list_to_tuple(lists:seq(1, 20_000)),
+        [spawn_link(fun() -> Self ! {started, Start(Large)} end) || _ <- lists:seq(1, 50)],
+        Relays = [receive {started, Relay} -> Relay end || _ <- lists:seq(1, 50)],
+        ?assert(lists:max(lists:map(Memory, Relays)) < Small + 20_000),
+        ?assert(Memory(Start({Large, binary:copy(<<0>>, 17 bsl 20)})) > Small + 100_000),
+        ?assertMatch(#{count := After} when After < Before + 10, persistent_term:info())
+    end).
 
 bad_options(Config) ->
     [?assertEqual({error, badarg}, rcall(peer(1, Config), ?MODULE, send, [{Kind, g}, m, Options]))

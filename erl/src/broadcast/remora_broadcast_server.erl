@@ -7,7 +7,8 @@
 -module(remora_broadcast_server).
 -behaviour(gen_server).
 
--export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, add_relay/3, find_relays/1]).
+-export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, add_relay/3, find_relays/1,
+         share_decoder/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([part/0, queued/0]).
@@ -16,6 +17,7 @@
 -define(BACKLOG_MS, 5_000).
 -define(REPORT_MS, 1_000).
 -define(UNREACHABLE_MS, 60_000).
+-define(ADD_DECODER_MS, 1_000). % A relay that has waited so long keeps its own copy.
 
 %% `sorted_in' is `none' unless all of these members share copies. A node that has just kept the
 %% sender waiting `is_late'.
@@ -103,6 +105,22 @@ add_relay(Key, Relay, Bypass) ->
     catch error:badarg -> ok % remora does not run, so the relay cannot join.
     end.
 
+%% @doc Returns a function that does the same. If possible, it holds no copy of its codec.
+-spec share_decoder(remora_shared_decoders:decode()) -> remora_shared_decoders:decode().
+share_decoder(Decode) ->
+    case remora_shared_decoders:find(Decode) of
+        {ok, Shared} -> Shared;
+        error -> add_decoder(Decode)
+    end.
+
+-spec add_decoder(remora_shared_decoders:decode()) -> remora_shared_decoders:decode().
+add_decoder(Decode) ->
+    try gen_server:call(?MODULE, {add_decoder, Decode}, ?ADD_DECODER_MS) of
+        {ok, Shared} -> Shared;
+        error -> Decode
+    catch exit:_ -> Decode
+    end.
+
 %% @doc Some may have exited, or be no members.
 -spec find_relays(Key :: term()) -> [pid()].
 find_relays(Key) ->
@@ -135,6 +153,7 @@ handle_call(stand_in, {Pid, _}, #state{stop = Stop} = State) ->
 handle_call({flush, remora, Ms}, From, State) -> flush(From, Ms, State);
 handle_call({flush, vm, Ms}, From, State) -> flush(From, Ms, State#state{is_closed = true});
 handle_call({start_gauge, Node}, _, State) -> {reply, remora_broadcast_gauge:start_link(Node), State};
+handle_call({add_decoder, Decode}, _, State) -> {reply, remora_shared_decoders:add(Decode), State};
 handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> next().

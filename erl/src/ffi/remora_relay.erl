@@ -33,7 +33,8 @@
 
 %% @doc Key says what it is the door of.
 -spec door(Owner :: pid(), Key :: term(), forward()) -> {ok, pid()} | {error, no_owner}.
-door(Owner, Key, Forward) ->
+door(Owner, Key, {forward, Decode, Send}) ->
+    Forward = {forward, remora_broadcast_server:share_decoder(Decode), Send},
     case start(open_door, [Owner, Key, Forward]) of
         {ok, Pid} -> {ok, Pid};
         {error, _} -> {error, no_owner}
