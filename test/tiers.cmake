@@ -283,6 +283,7 @@ remora_test(readme ci 60 ${unoptimised} LOCKS checkout RUN test/support/readme.s
 
 remora_test(compat.state quick 5 RUN test/compat/state.sh)
 remora_test(compat.api ci 15 COMPUTES ${unoptimised} RUN test/compat/api.sh)
+remora_test(compat.codecs ci 15 COMPUTES NEEDS gleam RUN test/compat/codecs.sh)
 remora_test(compat.headers ci 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
 remora_test(setup.compat ci 1000 NEEDS gleam PROVIDES compat RUN test/compat/build.sh)
 remora_test(compat.examples ci 100 NEEDS compat ${unoptimised} RUN test/compat/programs.sh examples)

@@ -162,8 +162,8 @@ pub fn variants_test() {
   let assert "expected Variant, found" <> _ = refused(tests.term(#(Point, 1)))
   let assert "expected Int, found String at 1" =
     refused(tests.term(#(tests.tag_of(Circle(1)), "wide")))
-  // `encode` cannot report a constructor that is not listed; `decode` does.
   let some = codec.variants([codec.variant1(Circle, codec.int)])
-  let assert Ok(bits) = codec.encode(some, Point)
-  let assert Error(codec.UnexpectedShape([_])) = codec.decode(some, bits)
+  let assert Error(codec.MissingVariant(_)) = codec.encode(some, Point)
+  let assert Error(codec.UnexpectedShape([_])) =
+    codec.from_term(some, codec.to_term(some, Point))
 }

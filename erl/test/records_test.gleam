@@ -2,6 +2,7 @@
 
 import gleam/dict
 import gleam/dynamic/decode
+import gleam/erlang/process
 import gleam/list
 import gleam/option.{Some}
 import remora/codec.{type Codec}
@@ -75,6 +76,36 @@ pub fn a_missing_constructor_is_found_at_any_depth_test() {
     codec.try_to_term(nested, dict.from_list([#(1, [Some(LostInTransit)])]))
   // The failure does not stick to the process.
   let assert Ok(_) = codec.try_to_term(nested, dict.new())
+}
+
+pub fn a_missing_constructor_is_not_encoded_test() {
+  let assert Error(codec.MissingVariant(_) as error) =
+    codec.encode(codec.list(parcel()), [LostInTransit])
+  let assert "the codec has no variant for LostInTransit;" <> _ =
+    codec.describe_encode_error(error)
+}
+
+pub fn a_lazy_codec_is_built_once_for_a_term_test() {
+  let builds = process.new_subject()
+  let numbers =
+    codec.list(
+      codec.lazy(fn() {
+        process.send(builds, Nil)
+        codec.int
+      }),
+    )
+  let assert Ok([1, 2, 3]) = codec.from_term(numbers, tests.term([1, 2, 3]))
+  let assert Ok(Nil) = process.receive(builds, 0)
+  let assert Error(Nil) = process.receive(builds, 0)
+}
+
+pub fn a_function_gets_only_what_was_read_test() {
+  let positive = fn(number) {
+    assert number > 0
+    Number(number)
+  }
+  let assert "expected Int, found String" =
+    refusal(codec.map(codec.int, positive, evaluate), "one")
 }
 
 pub type Sum {

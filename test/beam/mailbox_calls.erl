@@ -270,11 +270,9 @@ exempt() ->
        {remora_shim, "disconnect/2"}]},
      {"It only computes, and calls no process.",
       [{remora_cluster_ffi, "down_reason/1"},
-       {remora_codec_ffi, "construct/1 constructor_name/2 decode_term/2 describe_constructor/2 encode_fields/2 "
-                          "encode_term/2 find_optional/2 identity/1 is_made_by/3 is_probe/1 is_proper_list/1 "
-                          "is_tuple_of/2 layout/1 note_unlisted/1 placeholder/1 placeholder_for/2 read_nil/1 "
-                          "read_option/1 read_pid/1 read_tag/1 stop_probe/1 watch_unlisted/2 without_optional/1"},
-       {remora_codec_labels, "moves/2"},
+       {remora_codec_ffi, "decode_term/2 encode_term/2 first_without_recursion/2 identity/1 is_probe/1 layout/1 "
+                          "placeholder_for/2 stop_probe/1"},
+       {remora_codec_shape, "read/3 try_write/2 write/2"},
        {remora_entity, "register_name/2 unregister_name/1"},
        {remora_entity_error, "is_retryable/1 is_retryable/2"},
        {remora_lookup, "format_ip_v6/1"},

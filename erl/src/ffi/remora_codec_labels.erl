@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_codec_labels).
 
--export([collect/1, note/2, read_with/2, moves/2, ambiguous/1, alike/2]).
+-export([collect/1, note/2, read_with/2, is_searching/0, moves/2, ambiguous/1, alike/2]).
 -export_type([layout/0]).
 
 -type layout() :: {Constructor :: atom(), Labels :: [binary()]}.
@@ -23,13 +23,13 @@ collect(Encode) ->
     IsLabelled = fun(Labels) -> not is_unlabelled(Labels) end,
     {Result, [Layout || Layout <- lists:reverse(All), lists:any(IsLabelled, alike(Layout, All))]}.
 
--spec note(atom(), Slots :: [tuple()]) -> ok.
-note(Constructor, Slots) ->
+-spec note(atom(), Labels :: [binary()]) -> ok.
+note(Constructor, Labels) ->
     case get(?WRITTEN) of
         undefined ->
             ok;
         Known ->
-            Layout = {Constructor, [Label || {required, Label, _} <- Slots]},
+            Layout = {Constructor, Labels},
             _ = lists:member(Layout, Known) orelse put(?WRITTEN, [Layout | Known]),
             ok
     end.
@@ -41,6 +41,10 @@ read_with(Stored, Decode) ->
         {error, _} when Stored =/= [] -> with(?WANTED, [], fun() -> read_renamed(Stored, Decode) end);
         Result -> Result
     end.
+
+%% @doc Whether read_with/2 is looking for renamed labels.
+-spec is_searching() -> boolean().
+is_searching() -> get(?WANTED) =/= undefined.
 
 %% A decoder may stop at its first error, so each pass can show further layouts that it wants.
 read_renamed(Stored, Decode) ->
@@ -69,7 +73,7 @@ renamed({Constructor, Before} = Layout, Old, New) ->
 
 %% @doc Pairs the position of each field with the one that it was stored at, unless they are all
 %% the same. The error has the stored labels.
--spec moves(atom() | reference(), [binary()]) ->
+-spec moves(atom(), [binary()]) ->
     {ok, [{pos_integer(), pos_integer()}]} | {error, [binary()]}.
 moves(Constructor, Labels) ->
     case get(?STORED) of
@@ -100,7 +104,7 @@ ambiguous(Layouts) ->
     [Layout || {_, Labels} = Layout <- Layouts, length(orders(Labels, alike(Layout, Layouts))) > 1].
 
 %% @doc The labels of the layouts whose terms look the same as that of the first.
--spec alike({atom() | reference(), [binary()]}, [layout()]) -> [[binary()]].
+-spec alike(layout(), [layout()]) -> [[binary()]].
 alike({Constructor, Labels}, Layouts) ->
     [Others || {Name, Others} <- Layouts, Name =:= Constructor, length(Others) =:= length(Labels)].
 

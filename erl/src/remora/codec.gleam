@@ -47,16 +47,16 @@ import gleam/dict.{type Dict}
 import gleam/dynamic.{type Dynamic}
 import gleam/dynamic/decode.{type Decoder}
 import gleam/erlang/process.{type Pid}
-import gleam/int
 import gleam/list
-import gleam/option.{type Option, None, Some}
-import gleam/result
+import gleam/option.{type Option}
+import remora/internal/shape.{type Shape}
 import remora/internal/text
+import remora/internal/variant
 import remora/settings
 
 /// How values of type `a` become terms, and terms become values.
 pub opaque type Codec(a) {
-  Codec(encode: fn(a) -> Dynamic, decoder: Decoder(a))
+  Codec(reader: Shape, writer: Shape)
 }
 
 /// Why a value could not be encoded.
@@ -64,6 +64,8 @@ pub type EncodeError {
   /// It takes `bytes` bytes, and a message may have `limit`; see
   /// `settings.set_max_message_size`. Send less, or in parts.
   TooLarge(bytes: Int, limit: Int)
+  /// It contains a constructor that is missing from `variants`. `why` names it.
+  MissingVariant(why: String)
 }
 
 /// Why what arrived is no value of the expected type.
@@ -92,7 +94,12 @@ pub type DecodeError {
 /// let assert Ok(True) = codec.decode(yes_or_no, bits)
 /// ```
 pub fn new(encode: fn(a) -> Dynamic, decoder: Decoder(a)) -> Codec(a) {
-  Codec(encode, decoder)
+  Codec(decoded(decoder), shape.Unwrapped(untyped(encode), shape.Anything))
+}
+
+fn decoded(decoder: Decoder(a)) -> Shape {
+  use term, then <- shape.Decoded
+  decode.run(term, decode.map(decoder, fn(value) { then(to_dynamic(value)) }))
 }
 
 /// Text: a binary in UTF-8. Other binaries are refused.
@@ -103,7 +110,7 @@ pub fn new(encode: fn(a) -> Dynamic, decoder: Decoder(a)) -> Codec(a) {
 /// let assert Ok(bits) = codec.encode(codec.string, "grüß dich")
 /// let assert Ok("grüß dich") = codec.decode(codec.string, bits)
 /// ```
-pub const string: Codec(String) = Codec(dynamic.string, decode.string)
+pub const string: Codec(String) = Codec(shape.IsString, shape.Anything)
 
 /// An integer of any size.
 ///
@@ -115,7 +122,7 @@ pub const string: Codec(String) = Codec(dynamic.string, decode.string)
 /// let assert Error(codec.UnexpectedShape(_)) =
 ///   codec.decode(codec.string, bits)
 /// ```
-pub const int: Codec(Int) = Codec(dynamic.int, decode.int)
+pub const int: Codec(Int) = Codec(shape.IsInt, shape.Anything)
 
 /// A float. Decoding an Erlang integer fails.
 ///
@@ -125,7 +132,7 @@ pub const int: Codec(Int) = Codec(dynamic.int, decode.int)
 /// let assert Ok(bits) = codec.encode(codec.float, 1.5)
 /// let assert Ok(1.5) = codec.decode(codec.float, bits)
 /// ```
-pub const float: Codec(Float) = Codec(dynamic.float, decode.float)
+pub const float: Codec(Float) = Codec(shape.IsFloat, shape.Anything)
 
 /// `True` or `False`: Erlang's atoms `true` and `false`.
 ///
@@ -135,7 +142,7 @@ pub const float: Codec(Float) = Codec(dynamic.float, decode.float)
 /// let assert Ok(bits) = codec.encode(codec.bool, False)
 /// let assert Ok(False) = codec.decode(codec.bool, bits)
 /// ```
-pub const bool: Codec(Bool) = Codec(dynamic.bool, decode.bool)
+pub const bool: Codec(Bool) = Codec(shape.IsBool, shape.Anything)
 
 /// Bytes: a binary, or a bit string.
 ///
@@ -145,7 +152,7 @@ pub const bool: Codec(Bool) = Codec(dynamic.bool, decode.bool)
 /// let assert Ok(bits) = codec.encode(codec.bit_array, <<1, 2, 3>>)
 /// let assert Ok(<<1, 2, 3>>) = codec.decode(codec.bit_array, bits)
 /// ```
-pub const bit_array: Codec(BitArray) = Codec(dynamic.bit_array, decode.bit_array)
+pub const bit_array: Codec(BitArray) = Codec(shape.IsBitArray, shape.Anything)
 
 /// `Nil`: Erlang's atom `nil`.
 ///
@@ -156,7 +163,7 @@ pub const bit_array: Codec(BitArray) = Codec(dynamic.bit_array, decode.bit_array
 /// let assert Ok(Nil) = codec.decode(codec.nil(), bits)
 /// ```
 pub fn nil() -> Codec(Nil) {
-  Codec(to_dynamic, decode.new_primitive_decoder("Nil", read_nil))
+  Codec(shape.IsNil, shape.Anything)
 }
 
 /// A process, of any node.
@@ -170,7 +177,7 @@ pub fn nil() -> Codec(Nil) {
 /// let assert True = codec.decode(codec.pid(), bits) == Ok(me)
 /// ```
 pub fn pid() -> Codec(Pid) {
-  Codec(to_dynamic, decode.new_primitive_decoder("Pid", read_pid))
+  Codec(shape.IsPid, shape.Anything)
 }
 
 /// A list, each element of which is checked.
@@ -183,15 +190,10 @@ pub fn pid() -> Codec(Pid) {
 /// let assert Ok([1, 2, 3]) = codec.decode(numbers, bits)
 /// ```
 pub fn list(of element: Codec(a)) -> Codec(List(a)) {
+  let Codec(reader, writer) = element
   Codec(
-    fn(elements) { dynamic.list(list.map(elements, element.encode)) },
-    // It would take a tuple, and a list without its improper tail.
-    decode.then(decode.dynamic, fn(term) {
-      case is_list(term) {
-        True -> decode.list(of: element.decoder)
-        False -> decode.failure([], expected: "List")
-      }
-    }),
+    shape.ListOf(reader),
+    shape.unless_plain([writer], shape.ListOf(writer)),
   )
 }
 
@@ -209,19 +211,9 @@ pub fn list(of element: Codec(a)) -> Codec(List(a)) {
 /// let assert Ok(None) = codec.decode(age, bits)
 /// ```
 pub fn option(of inner: Codec(a)) -> Codec(Option(a)) {
-  Codec(
-    fn(value) { to_dynamic(option.map(value, inner.encode)) },
-    decode.then(decode.dynamic, fn(term) {
-      case read_option(term) {
-        Ok(None) -> decode.success(None)
-        Ok(Some(_)) ->
-          decode.field(1, inner.decoder, fn(value) {
-            decode.success(Some(value))
-          })
-        Error(Nil) -> decode.failure(None, expected: "Option")
-      }
-    }),
-  )
+  let Codec(reader, writer) = inner
+  shape.unless_plain([writer], shape.OptionOf(writer))
+  |> Codec(shape.OptionOf(reader), _)
 }
 
 /// Two values: a tuple.
@@ -234,19 +226,13 @@ pub fn option(of inner: Codec(a)) -> Codec(Option(a)) {
 /// let assert Ok(#("apples", 3)) = codec.decode(entry, bits)
 /// ```
 pub fn pair(first: Codec(a), second: Codec(b)) -> Codec(#(a, b)) {
-  Codec(
-    fn(pair) {
-      let #(a, b) = pair
-      dynamic.array([first.encode(a), second.encode(b)])
-    },
-    sized(2, pair_decoder(first, second)),
-  )
+  tuple([first.reader, second.reader], [first.writer, second.writer])
 }
 
-fn pair_decoder(first: Codec(a), second: Codec(b)) -> Decoder(#(a, b)) {
-  use a <- decode.field(0, first.decoder)
-  use b <- decode.field(1, second.decoder)
-  decode.success(#(a, b))
+fn tuple(readers: List(Shape), writers: List(Shape)) -> Codec(tuple) {
+  let size = list.length(readers)
+  shape.unless_plain(writers, shape.TupleOf(size, writers))
+  |> Codec(shape.TupleOf(size, readers), _)
 }
 
 /// Three values: a tuple.
@@ -263,24 +249,8 @@ pub fn triple(
   second: Codec(b),
   third: Codec(c),
 ) -> Codec(#(a, b, c)) {
-  Codec(
-    fn(triple) {
-      let #(a, b, c) = triple
-      dynamic.array([first.encode(a), second.encode(b), third.encode(c)])
-    },
-    sized(3, triple_decoder(first, second, third)),
-  )
-}
-
-fn triple_decoder(
-  first: Codec(a),
-  second: Codec(b),
-  third: Codec(c),
-) -> Decoder(#(a, b, c)) {
-  use a <- decode.field(0, first.decoder)
-  use b <- decode.field(1, second.decoder)
-  use c <- decode.field(2, third.decoder)
-  decode.success(#(a, b, c))
+  [first.reader, second.reader, third.reader]
+  |> tuple([first.writer, second.writer, third.writer])
 }
 
 /// `Ok` or `Error`, as Gleam has them on the BEAM: the tuple `{ok, Value}` or
@@ -299,17 +269,8 @@ pub fn result(ok: Codec(a), error: Codec(e)) -> Codec(Result(a, e)) {
 
 /// One constructor of a type of your own, for `variants`.
 pub opaque type Variant(value) {
-  Variant(constructor: Dynamic, fields: List(Slot), decoder: Decoder(value))
+  Variant(forms: Result(variant.Forms, Nil))
 }
-
-// A required field travels by its position, and an optional one by its label.
-type Slot {
-  Required(label: String, encode: fn(Dynamic) -> Dynamic)
-  Optional(label: String, encode: fn(Dynamic) -> Dynamic, default: Dynamic)
-}
-
-type Labelled =
-  #(Slot, Decoder(Dynamic))
 
 /// A type of your own with several constructors: one `variant` for each of
 /// them. A value travels as the term that Gleam makes of it: the constructor's
@@ -341,82 +302,16 @@ type Labelled =
 /// }
 /// ```
 pub fn variants(all: List(Variant(value))) -> Codec(value) {
+  let forms = list.filter_map(all, fn(one) { one.forms })
   Codec(
-    fn(value) {
-      let term = to_dynamic(value)
-      case list.find(all, is_variant(term, _)) {
-        Ok(variant) -> encode_fields(term, variant.fields)
-        Error(Nil) -> note_unlisted(term)
-      }
-    },
-    decode.then(decode.dynamic, fn(term) {
-      let term = without_optional(term)
-      case list.find(all, is_sent_by(term, _)) {
-        Ok(variant) -> decode.map_errors(variant.decoder, first_errors)
-        Error(Nil) -> no_variant(all, term)
-      }
-    }),
+    shape.OneOf(list.map(forms, fn(one) { one.reader })),
+    shape.Listed(list.map(forms, fn(one) { one.writer })),
   )
-}
-
-fn is_variant(term: Dynamic, variant: Variant(value)) -> Bool {
-  is_made_by(term, variant.constructor, list.length(variant.fields))
-}
-
-fn is_sent_by(term: Dynamic, variant: Variant(value)) -> Bool {
-  let arity = list.length(required_labels(variant.fields))
-  is_made_by(term, variant.constructor, arity)
-}
-
-fn required_labels(slots: List(Slot)) -> List(String) {
-  use slot <- list.filter_map(slots)
-  case slot {
-    Required(label:, ..) -> Ok(label)
-    Optional(..) -> Error(Nil)
-  }
-}
-
-// Each level of a term extends the path of every error below it, so keeping
-// them all would take quadratic time.
-fn first_errors(errors: List(decode.DecodeError)) -> List(decode.DecodeError) {
-  list.take(errors, text.errors_max)
-}
-
-// A decoder that fails must still return a value of its type. It comes from
-// the first variant that can make one without recursion.
-fn no_variant(all: List(Variant(value)), term: Dynamic) -> Decoder(value) {
-  let known =
-    list.map(all, fn(one) { #(one.constructor, required_labels(one.fields)) })
-  let found = case describe_constructor(term, known) {
-    Ok(description) -> description
-    Error(Nil) -> dynamic.classify(term)
-  }
-  list.map(all, fn(variant) { attempt(variant.decoder) })
-  |> placeholder
-  |> fail([decode.DecodeError("Variant", found, [])])
-}
-
-// Fails in the place of a decoder, which does not get to read the term.
-fn refuse(decoder: Decoder(a), errors: List(decode.DecodeError)) -> Decoder(a) {
-  use term <- decode.then(decode.dynamic)
-  fail(placeholder_for(term, attempt(decoder)), errors)
-}
-
-fn fail(placeholder: a, errors: List(decode.DecodeError)) -> Decoder(a) {
-  decode.failure(placeholder, expected: "")
-  |> decode.map_errors(fn(_) { errors })
-}
-
-type Attempt(value) =
-  fn(Dynamic, fn(value) -> Nil) -> Result(Nil, List(decode.DecodeError))
-
-fn attempt(decoder: Decoder(value)) -> Attempt(value) {
-  fn(probe, found) { decode.run(probe, decode.map(decoder, found)) }
 }
 
 /// The fields of one constructor, as `field` and `success` list them.
 pub opaque type Fields(value) {
-  Field(field: Labelled, next: fn(Dynamic) -> Fields(value))
+  Field(field: variant.Field, next: fn(Dynamic) -> Fields(value))
   Complete(value: value)
 }
 
@@ -467,19 +362,7 @@ pub fn record(fields: Fields(value)) -> Codec(value) {
 /// }
 /// ```
 pub fn variant(fields: Fields(value)) -> Variant(value) {
-  let #(constructor, layout) = layout(fn() { with_markers(fields, []) })
-  let slots = list.map(layout, fn(field) { field.0 })
-  let labels = required_labels(slots)
-  Variant(constructor, slots, {
-    use _ <- decode.then(decode.dynamic)
-    case stored_moves(constructor, labels) {
-      Ok(moves) -> read_fields(layout, moves, 1, [constructor])
-      Error(stored) ->
-        refuse(read_fields(layout, [], 1, [constructor]), [
-          decode.DecodeError(text.labels(labels), text.labels(stored), []),
-        ])
-    }
-  })
+  Variant(variant.labelled(fn() { with_markers(fields, []) }))
 }
 
 /// One field of a `record` or `variant`. The label appears in decoding errors
@@ -494,8 +377,7 @@ pub fn field(
   codec: Codec(a),
   next: fn(a) -> Fields(value),
 ) -> Fields(value) {
-  let Codec(encode, decoder) = untyped(codec)
-  #(Required(label, encode), decoder)
+  variant.Required(label, codec.reader, codec.writer)
   |> Field(fn(marker) { next(believe(marker)) })
 }
 
@@ -527,8 +409,7 @@ pub fn optional_field(
   codec: Codec(a),
   next: fn(a) -> Fields(value),
 ) -> Fields(value) {
-  let Codec(encode, decoder) = untyped(codec)
-  #(Optional(label, encode, to_dynamic(default)), decoder)
+  variant.Optional(label, codec.reader, codec.writer, to_dynamic(default))
   |> Field(fn(marker) { next(believe(marker)) })
 }
 
@@ -539,8 +420,8 @@ pub fn success(value: value) -> Fields(value) {
 
 fn with_markers(
   fields: Fields(value),
-  seen: List(#(Dynamic, Labelled)),
-) -> #(value, List(#(Dynamic, Labelled))) {
+  seen: List(#(Dynamic, variant.Field)),
+) -> #(value, List(#(Dynamic, variant.Field))) {
   case fields {
     Complete(value) -> #(value, seen)
     Field(field, next) -> {
@@ -548,46 +429,6 @@ fn with_markers(
       with_markers(next(marker), [#(marker, field), ..seen])
     }
   }
-}
-
-fn read_fields(
-  layout: List(Labelled),
-  moves: List(#(Int, Int)),
-  position: Int,
-  read: List(Dynamic),
-) -> Decoder(value) {
-  case layout {
-    [] -> decode.success(construct(list.reverse(read)))
-    [#(Optional(label:, default:, ..), decoder), ..rest] -> {
-      use value <- decode.then(read_optional(label, decoder, default))
-      read_fields(rest, moves, position, [value, ..read])
-    }
-    [#(Required(label:, ..), decoder), ..rest] ->
-      list.key_find(moves, position)
-      |> result.unwrap(position)
-      |> decode.field(decoder, decode.success)
-      |> decode.map_errors(list.map(_, fn(error) { relabel(error, label) }))
-      |> decode.then(fn(value) {
-        read_fields(rest, moves, position + 1, [value, ..read])
-      })
-  }
-}
-
-fn read_optional(label: String, decoder: Decoder(a), default: a) -> Decoder(a) {
-  use term <- decode.then(decode.dynamic)
-  case option.map(find_optional(term, label), decode.run(_, decoder)) {
-    None -> decode.success(default)
-    Some(Ok(value)) -> decode.success(value)
-    Some(Error(errors)) ->
-      list.map(errors, fn(error) {
-        decode.DecodeError(..error, path: [label, ..error.path])
-      })
-      |> fail(default, _)
-  }
-}
-
-fn relabel(error: decode.DecodeError, label: String) -> decode.DecodeError {
-  decode.DecodeError(..error, path: [label, ..list.drop(error.path, 1)])
 }
 
 /// A codec that is built only when it is used, for a type that contains itself.
@@ -615,11 +456,8 @@ fn relabel(error: decode.DecodeError, label: String) -> decode.DecodeError {
 /// ```
 pub fn lazy(build: fn() -> Codec(a)) -> Codec(a) {
   Codec(
-    fn(value) { to_term(build(), value) },
-    decode.then(decode.dynamic, fn(term) {
-      stop_probe(term)
-      decode.map_errors(decoder(build()), first_errors)
-    }),
+    shape.Lazy(fn() { build().reader }),
+    shape.Lazy(fn() { build().writer }),
   )
 }
 
@@ -640,7 +478,7 @@ pub fn lazy(build: fn() -> Codec(a)) -> Codec(a) {
 /// }
 /// ```
 pub fn variant0(constructor: value) -> Variant(value) {
-  Variant(to_dynamic(constructor), [], decode.success(constructor))
+  Variant(Ok(variant.constant(to_dynamic(constructor))))
 }
 
 /// A constructor with one field; see `variants`. Give the constructor itself.
@@ -655,12 +493,7 @@ pub fn variant0(constructor: value) -> Variant(value) {
 /// let assert Ok(Some(33)) = codec.decode(age, bits)
 /// ```
 pub fn variant1(constructor: fn(a) -> value, a: Codec(a)) -> Variant(value) {
-  Variant(constructor_name(constructor, 1), [slot(a)], read1(constructor, a))
-}
-
-fn read1(constructor: fn(a) -> value, a: Codec(a)) -> Decoder(value) {
-  use a <- decode.field(1, a.decoder)
-  decode.success(constructor(a))
+  Variant(variant.positional(constructor, [unlabelled(a)]))
 }
 
 /// A constructor with two fields; see `variants`.
@@ -684,21 +517,7 @@ pub fn variant2(
   a: Codec(a),
   b: Codec(b),
 ) -> Variant(value) {
-  Variant(
-    constructor_name(constructor, 2),
-    [slot(a), slot(b)],
-    read2(constructor, a, b),
-  )
-}
-
-fn read2(
-  constructor: fn(a, b) -> value,
-  a: Codec(a),
-  b: Codec(b),
-) -> Decoder(value) {
-  use a <- decode.field(1, a.decoder)
-  use b <- decode.field(2, b.decoder)
-  decode.success(constructor(a, b))
+  Variant(variant.positional(constructor, [unlabelled(a), unlabelled(b)]))
 }
 
 /// A constructor with three fields; see `variants`. For more fields, use
@@ -724,27 +543,13 @@ pub fn variant3(
   b: Codec(b),
   c: Codec(c),
 ) -> Variant(value) {
-  Variant(
-    constructor_name(constructor, 3),
-    [slot(a), slot(b), slot(c)],
-    read3(constructor, a, b, c),
-  )
+  [unlabelled(a), unlabelled(b), unlabelled(c)]
+  |> variant.positional(constructor, _)
+  |> Variant
 }
 
-fn read3(
-  constructor: fn(a, b, c) -> value,
-  a: Codec(a),
-  b: Codec(b),
-  c: Codec(c),
-) -> Decoder(value) {
-  use a <- decode.field(1, a.decoder)
-  use b <- decode.field(2, b.decoder)
-  use c <- decode.field(3, c.decoder)
-  decode.success(constructor(a, b, c))
-}
-
-fn slot(codec: Codec(a)) -> Slot {
-  Required("_", untyped(codec).encode)
+fn unlabelled(codec: Codec(a)) -> variant.Field {
+  variant.Required("_", codec.reader, codec.writer)
 }
 
 /// A codec out of a decoder alone: a value travels as the term that it is. What
@@ -773,7 +578,7 @@ fn slot(codec: Codec(a)) -> Slot {
 /// }
 /// ```
 pub fn from_decoder(decoder: Decoder(a)) -> Codec(a) {
-  Codec(to_dynamic, decoder)
+  Codec(decoded(decoder), shape.Anything)
 }
 
 /// The same with a name and a version in front: `{<<"order">>, 2, Value}`. What
@@ -796,36 +601,10 @@ pub fn tagged(
   version version: Int,
   of codec: Codec(a),
 ) -> Codec(a) {
-  let own = #(name, version)
   Codec(
-    fn(value) {
-      dynamic.array([
-        dynamic.string(name),
-        dynamic.int(version),
-        codec.encode(value),
-      ])
-    },
-    decode.then(decode.dynamic, fn(term) {
-      case read_tag(term) {
-        Ok(tag) if tag == own -> decode.field(2, codec.decoder, decode.success)
-        Ok(#(other, number)) -> wrong_tag(codec, own, tag(other, number))
-        Error(Nil) -> wrong_tag(codec, own, "a term without a name")
-      }
-    }),
+    shape.Tagged(name, version, codec.reader),
+    shape.Tagging(name, version, codec.writer),
   )
-}
-
-fn tag(name: String, version: Int) -> String {
-  name <> " version " <> int.to_string(version)
-}
-
-fn wrong_tag(
-  codec: Codec(a),
-  own: #(String, Int),
-  found: String,
-) -> Decoder(a) {
-  let #(name, version) = own
-  refuse(codec.decoder, [decode.DecodeError(tag(name, version), found, [])])
 }
 
 /// Writes as `codec` does. A term that `codec` refuses is read with `other`, and
@@ -847,24 +626,8 @@ pub fn also_reading(
   other: Codec(b),
   convert: fn(b) -> a,
 ) -> Codec(a) {
-  // Unlike `decode.map`, this never passes a placeholder to `convert`.
-  let read_other = fn(term, errors) {
-    case decode.run(term, other.decoder) {
-      Ok(value) -> decode.success(convert(value))
-      Error(more) -> refuse(codec.decoder, list.append(errors, more))
-    }
-  }
-  Codec(codec.encode, {
-    use term <- decode.then(decode.dynamic)
-    case is_probe(term) {
-      True -> codec.decoder
-      False ->
-        case decode.run(term, codec.decoder) {
-          Ok(value) -> decode.success(value)
-          Error(errors) -> read_other(term, errors)
-        }
-    }
-  })
+  let converted = shape.Wrapped(other.reader, untyped(convert))
+  Codec(shape.Either(codec.reader, converted), codec.writer)
 }
 
 /// A dictionary: an Erlang map, each key and value of which is checked.
@@ -879,17 +642,9 @@ pub fn also_reading(
 /// let assert Ok(2) = dict.get(read, "pears")
 /// ```
 pub fn dict(key: Codec(k), value: Codec(v)) -> Codec(Dict(k, v)) {
-  Codec(
-    fn(entries) {
-      dict.to_list(entries)
-      |> list.map(fn(entry) {
-        let #(k, v) = entry
-        #(key.encode(k), value.encode(v))
-      })
-      |> dynamic.properties
-    },
-    decode.dict(key.decoder, value.decoder),
-  )
+  [key.writer, value.writer]
+  |> shape.unless_plain(shape.DictOf(key.writer, value.writer))
+  |> Codec(shape.DictOf(key.reader, value.reader), _)
 }
 
 /// A codec for `b` out of one for `a`: `wrap` makes a `b` of what was read,
@@ -915,8 +670,8 @@ pub fn dict(key: Codec(k), value: Codec(v)) -> Codec(Dict(k, v)) {
 /// ```
 pub fn map(codec: Codec(a), wrap: fn(a) -> b, unwrap: fn(b) -> a) -> Codec(b) {
   Codec(
-    fn(value) { codec.encode(unwrap(value)) },
-    decode.map(codec.decoder, wrap),
+    shape.Wrapped(codec.reader, untyped(wrap)),
+    shape.Unwrapped(untyped(unwrap), codec.writer),
   )
 }
 
@@ -932,7 +687,7 @@ pub fn map(codec: Codec(a), wrap: fn(a) -> b, unwrap: fn(b) -> a) -> Codec(b) {
 /// let assert Ok(1) = decode.run(term, decode.int)
 /// ```
 pub fn term() -> Codec(Dynamic) {
-  Codec(to_dynamic, decode.dynamic)
+  unchecked()
 }
 
 /// Sends any value as it is, with no codec to write. It is for clusters in which
@@ -960,7 +715,7 @@ pub fn term() -> Codec(Dynamic) {
 /// let assert Ok(Some(#(1, "a"))) = codec.decode(codec.unchecked(), bits)
 /// ```
 pub fn unchecked() -> Codec(a) {
-  Codec(to_dynamic, decode.map(decode.dynamic, believe))
+  Codec(shape.Anything, shape.Anything)
 }
 
 /// A value as the term that is sent. A constructor that is missing from
@@ -974,7 +729,7 @@ pub fn unchecked() -> Codec(a) {
 /// let assert Ok([1, 2]) = decode.run(term, decode.list(of: decode.int))
 /// ```
 pub fn to_term(codec: Codec(a), value: a) -> Dynamic {
-  codec.encode(value)
+  shape.write(codec.writer, value)
 }
 
 /// As `to_term`, and fails if the value contains a constructor that is missing
@@ -990,7 +745,7 @@ pub fn to_term(codec: Codec(a), value: a) -> Dynamic {
 ///   codec.try_to_term(incomplete, Some(1))
 /// ```
 pub fn try_to_term(codec: Codec(a), value: a) -> Result(Dynamic, String) {
-  case watch_unlisted(codec.encode, value) {
+  case shape.try_write(codec.writer, value) {
     Ok(term) -> Ok(term)
     Error(constructor) -> Error(text.missing_variant(constructor))
   }
@@ -1008,15 +763,14 @@ pub fn try_to_term(codec: Codec(a), value: a) -> Result(Dynamic, String) {
 ///   codec.from_term(codec.int, dynamic.string("three"))
 /// ```
 pub fn from_term(codec: Codec(a), term: Dynamic) -> Result(a, DecodeError) {
-  case decode.run(term, codec.decoder) {
+  case shape.read(codec.reader, term) {
     Ok(value) -> Ok(value)
     Error(errors) -> Error(UnexpectedShape(errors))
   }
 }
 
 /// A value as bytes in Erlang's external term format, at most
-/// `settings.max_message_size()` of them. `EncodeError` has no case for a
-/// constructor that is missing from `variants`: check with `try_to_term`.
+/// `settings.max_message_size()` of them.
 ///
 /// ```gleam
 /// import remora/codec
@@ -1024,7 +778,10 @@ pub fn from_term(codec: Codec(a), term: Dynamic) -> Result(a, DecodeError) {
 /// let assert Ok(<<131, 97, 5>>) = codec.encode(codec.int, 5)
 /// ```
 pub fn encode(codec: Codec(a), value: a) -> Result(BitArray, EncodeError) {
-  encode_term(codec.encode(value), settings.max_message_size())
+  case try_to_term(codec, value) {
+    Ok(term) -> encode_term(term, settings.max_message_size())
+    Error(why) -> Error(MissingVariant(why))
+  }
 }
 
 /// Bytes in Erlang's external term format as a value. They may come from
@@ -1045,7 +802,7 @@ pub fn decode(codec: Codec(a), bits: BitArray) -> Result(a, DecodeError) {
   }
 }
 
-/// The decoder inside, to be part of another one.
+/// The codec as a decoder, to be part of another one.
 ///
 /// ```gleam
 /// import gleam/dynamic
@@ -1056,7 +813,18 @@ pub fn decode(codec: Codec(a), bits: BitArray) -> Result(a, DecodeError) {
 /// let assert Ok(9) = decode.run(dynamic.array([dynamic.int(9)]), decoder)
 /// ```
 pub fn decoder(codec: Codec(a)) -> Decoder(a) {
-  codec.decoder
+  let reader = codec.reader
+  use term <- decode.then(decode.dynamic)
+  let read = case shape.is_probe(term) {
+    True -> Error(decode.decode_error("a value", term))
+    False -> shape.read(reader, term)
+  }
+  case read {
+    Ok(value) -> decode.success(value)
+    Error(errors) ->
+      decode.failure(believe(shape.placeholder(reader, term)), expected: "")
+      |> decode.map_errors(fn(_) { errors })
+  }
 }
 
 /// The error as text, for a log or a user.
@@ -1068,8 +836,10 @@ pub fn decoder(codec: Codec(a)) -> Decoder(a) {
 ///   codec.describe_encode_error(codec.TooLarge(11, 10))
 /// ```
 pub fn describe_encode_error(error: EncodeError) -> String {
-  let TooLarge(bytes, limit) = error
-  text.too_large(bytes, limit)
+  case error {
+    TooLarge(bytes, limit) -> text.too_large(bytes, limit)
+    MissingVariant(why) -> why
+  }
 }
 
 /// The error as text of less than 4 kB, for a log or a user. It has the first
@@ -1092,100 +862,17 @@ pub fn describe_decode_error(error: DecodeError) -> String {
   }
 }
 
-// A field of a tuple is read whatever else the tuple holds; here it is all.
-fn sized(size: Int, decoder: Decoder(a)) -> Decoder(a) {
-  decode.then(decode.dynamic, fn(term) {
-    case is_tuple_of(term, size) {
-      True -> decoder
-      False ->
-        decode.decode_error("Tuple of " <> int.to_string(size), term)
-        |> refuse(decoder, _)
-    }
-  })
-}
-
 @external(erlang, "remora_codec_ffi", "identity")
 fn to_dynamic(value: a) -> Dynamic
 
 @external(erlang, "remora_codec_ffi", "identity")
 fn believe(term: Dynamic) -> a
 
-@external(erlang, "remora_codec_ffi", "read_nil")
-fn read_nil(term: Dynamic) -> Result(Nil, Nil)
-
-@external(erlang, "remora_codec_ffi", "read_pid")
-fn read_pid(term: Dynamic) -> Result(Pid, Pid)
-
-@external(erlang, "remora_codec_ffi", "read_option")
-fn read_option(term: Dynamic) -> Result(Option(Dynamic), Nil)
-
-@external(erlang, "remora_codec_ffi", "is_tuple_of")
-fn is_tuple_of(term: Dynamic, size: Int) -> Bool
-
-@external(erlang, "remora_codec_ffi", "is_proper_list")
-fn is_list(term: Dynamic) -> Bool
-
-@external(erlang, "remora_codec_ffi", "constructor_name")
-fn constructor_name(constructor: constructor, arity: Int) -> Dynamic
-
-@external(erlang, "remora_codec_ffi", "is_made_by")
-fn is_made_by(term: Dynamic, constructor: Dynamic, arity: Int) -> Bool
-
-@external(erlang, "remora_codec_ffi", "encode_fields")
-fn encode_fields(term: Dynamic, fields: List(Slot)) -> Dynamic
-
-@external(erlang, "remora_codec_ffi", "without_optional")
-fn without_optional(term: Dynamic) -> Dynamic
-
-@external(erlang, "remora_codec_ffi", "find_optional")
-fn find_optional(term: Dynamic, label: String) -> Option(Dynamic)
-
-@external(erlang, "remora_codec_ffi", "describe_constructor")
-fn describe_constructor(
-  term: Dynamic,
-  known: List(#(Dynamic, List(String))),
-) -> Result(String, Nil)
-
 @external(erlang, "remora_codec_ffi", "identity")
-fn untyped(codec: Codec(a)) -> Codec(Dynamic)
-
-@external(erlang, "remora_codec_ffi", "watch_unlisted")
-fn watch_unlisted(encode: fn(a) -> Dynamic, value: a) -> Result(Dynamic, String)
-
-@external(erlang, "remora_codec_ffi", "note_unlisted")
-fn note_unlisted(term: Dynamic) -> Dynamic
-
-@external(erlang, "remora_codec_ffi", "placeholder")
-fn placeholder(attempts: List(Attempt(value))) -> value
-
-@external(erlang, "remora_codec_ffi", "placeholder_for")
-fn placeholder_for(term: Dynamic, attempt: Attempt(value)) -> value
-
-@external(erlang, "remora_codec_ffi", "is_probe")
-fn is_probe(term: Dynamic) -> Bool
-
-@external(erlang, "remora_codec_ffi", "stop_probe")
-fn stop_probe(term: Dynamic) -> Nil
+fn untyped(function: fn(a) -> b) -> fn(Dynamic) -> Dynamic
 
 @external(erlang, "erlang", "make_ref")
 fn new_marker() -> Dynamic
-
-@external(erlang, "remora_codec_ffi", "layout")
-fn layout(
-  build: fn() -> #(value, List(#(Dynamic, Labelled))),
-) -> #(Dynamic, List(Labelled))
-
-@external(erlang, "remora_codec_labels", "moves")
-fn stored_moves(
-  constructor: Dynamic,
-  labels: List(String),
-) -> Result(List(#(Int, Int)), List(String))
-
-@external(erlang, "remora_codec_ffi", "construct")
-fn construct(constructor_and_fields: List(Dynamic)) -> value
-
-@external(erlang, "remora_codec_ffi", "read_tag")
-fn read_tag(term: Dynamic) -> Result(#(String, Int), Nil)
 
 @external(erlang, "remora_codec_ffi", "encode_term")
 fn encode_term(term: Dynamic, limit: Int) -> Result(BitArray, EncodeError)

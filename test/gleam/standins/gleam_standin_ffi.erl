@@ -56,7 +56,8 @@ decode_index([H | _], 0) -> {ok, H};
 decode_index([_ | T], I) when is_integer(I), I > 0, I < 8 -> decode_index(T, I - 1);
 decode_index(_, _) -> {error, nil}.
 path_text(K) when is_binary(K) -> K;
-path_text(K) -> string_inspect(K).
+path_text(K) when is_number(K) -> string_inspect(K);
+path_text(K) -> <<"<", (classify(K))/binary, ">">>.
 any_list(T) when is_tuple(T) -> {ok, tuple_to_list(T)};
 any_list(L) when is_list(L) -> {ok, proper(L)};
 any_list(_) -> {error, nil}.

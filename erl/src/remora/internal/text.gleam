@@ -56,7 +56,7 @@ pub fn is_missing_variant(reason: String) -> Bool {
   string.starts_with(reason, no_variant)
 }
 
-pub const errors_max: Int = 5
+const errors_max: Int = 5
 
 pub fn unexpected_shape(errors: List(decode.DecodeError)) -> String {
   list.take(errors, errors_max) |> list.map(one_shape) |> string.join(", and ")
@@ -90,7 +90,3 @@ fn shorten(text: String, bytes: Int) -> String {
 
 @external(erlang, "remora_text", "cut")
 fn cut(text: String, bytes: Int) -> String
-
-pub fn labels(labels: List(String)) -> String {
-  "the labels (" <> string.join(labels, ", ") <> ")"
-}

@@ -143,12 +143,13 @@ pub fn field(
       }
     }
     let #(after, more) = next(value).function(data)
-    let named =
-      list.map(errors, fn(error) {
-        DecodeError(..error, path: [path_text(field_name), ..error.path])
-      })
-    #(after, list.append(named, more))
+    #(after, list.append(below(field_name, errors), more))
   })
+}
+
+fn below(step: name, errors: List(DecodeError)) -> List(DecodeError) {
+  use error <- list.map(errors)
+  DecodeError(..error, path: [path_text(step), ..error.path])
 }
 
 @external(erlang, "gleam_standin_ffi", "decode_index")
@@ -160,16 +161,27 @@ fn path_text(key: name) -> String
 pub fn list(of inner: Decoder(a)) -> Decoder(List(a)) {
   Decoder(fn(data) {
     case to_list(data) {
-      Ok(items) -> {
-        let all = list.map(items, inner.function)
-        #(
-          list.map(all, fn(one) { one.0 }),
-          list.flatten(list.map(all, fn(one) { one.1 })),
-        )
-      }
+      Ok(items) -> elements(items, inner, 0, [])
       Error(Nil) -> #([], decode_error("List", data))
     }
   })
+}
+
+// As the real one, it stops at the first element that fails.
+fn elements(
+  items: List(Dynamic),
+  inner: Decoder(a),
+  index: Int,
+  done: List(a),
+) -> #(List(a), List(DecodeError)) {
+  case items {
+    [] -> #(list.reverse(done), [])
+    [item, ..rest] ->
+      case inner.function(item) {
+        #(value, []) -> elements(rest, inner, index + 1, [value, ..done])
+        #(_, errors) -> #([], below(index, errors))
+      }
+  }
 }
 
 // As lax as the real one: a tuple is a list, and an improper tail is dropped.
@@ -182,26 +194,27 @@ pub fn dict(
 ) -> Decoder(Dict(key, value)) {
   Decoder(fn(data) {
     case to_pairs(data) {
-      Ok(pairs) -> {
-        let all =
-          list.map(pairs, fn(pair) {
-            #(key.function(pair.0), value.function(pair.1))
-          })
-        let pairs =
-          list.map(all, fn(one) {
-            let #(#(k, _), #(v, _)) = one
-            #(k, v)
-          })
-        let errors =
-          list.map(all, fn(one) {
-            let #(#(_, e), #(_, f)) = one
-            list.append(e, f)
-          })
-        #(dict.from_list(pairs), list.flatten(errors))
-      }
+      Ok(pairs) -> entries(pairs, key, value, dict.new())
       Error(Nil) -> #(dict.new(), decode_error("Dict", data))
     }
   })
+}
+
+fn entries(
+  pairs: List(#(Dynamic, Dynamic)),
+  key: Decoder(key),
+  value: Decoder(value),
+  done: Dict(key, value),
+) -> #(Dict(key, value), List(DecodeError)) {
+  case pairs {
+    [] -> #(done, [])
+    [#(name, term), ..rest] ->
+      case key.function(name), value.function(term) {
+        #(k, []), #(v, []) -> entries(rest, key, value, dict.insert(done, k, v))
+        #(_, []), #(_, errors) -> #(dict.new(), below(name, errors))
+        #(_, errors), _ -> #(dict.new(), below("keys", errors))
+      }
+  }
 }
 
 @external(erlang, "gleam_standin_ffi", "map_pairs")

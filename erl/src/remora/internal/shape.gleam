@@ -1,0 +1,143 @@
+//// A codec as data. It has one shape for reading terms and one for writing
+//// them, and `remora_codec_shape` runs both.
+
+import gleam/dynamic.{type Dynamic}
+import gleam/dynamic/decode.{type DecodeError}
+import gleam/list
+import gleam/option.{None}
+
+pub type Shape {
+  Anything
+  IsString
+  IsInt
+  IsFloat
+  IsBool
+  IsBitArray
+  IsNil
+  IsPid
+  ListOf(Shape)
+  OptionOf(Shape)
+  TupleOf(size: Int, elements: List(Shape))
+  DictOf(key: Shape, value: Shape)
+  /// Only the fields of a `Form` have this shape.
+  Optional(label: String, default: Dynamic, shape: Shape)
+  Lazy(build: fn() -> Shape)
+  // These shapes only read.
+  OneOf(List(Form))
+  Tagged(name: String, version: Int, shape: Shape)
+  Either(first: Shape, second: Shape)
+  Wrapped(shape: Shape, wrap: fn(Dynamic) -> Dynamic)
+  Decoded(Attempt)
+  // These shapes only write.
+  Listed(List(Form))
+  Tagging(name: String, version: Int, shape: Shape)
+  Unwrapped(unwrap: fn(Dynamic) -> Dynamic, shape: Shape)
+}
+
+/// One constructor. `arity` counts the elements that follow it in the tuple
+/// that is read or written, and `labels` are those of its required fields.
+pub type Form {
+  Form(
+    constructor: Dynamic,
+    arity: Int,
+    labels: List(String),
+    fields: List(Shape),
+    style: Style,
+  )
+}
+
+pub type Style {
+  Positional
+  Labelled
+  WithOptional
+}
+
+/// Runs a user's decoder on a term, and passes its value through the function.
+pub type Attempt =
+  fn(Dynamic, fn(Dynamic) -> Dynamic) -> Result(Dynamic, List(DecodeError))
+
+/// Values whose parts are all written as they are need not be visited.
+pub fn unless_plain(parts: List(Shape), writer: Shape) -> Shape {
+  case are_plain(parts) {
+    True -> Anything
+    False -> writer
+  }
+}
+
+pub fn are_plain(writers: List(Shape)) -> Bool {
+  list.all(writers, fn(writer) { writer == Anything })
+}
+
+pub fn read(reader: Shape, term: Dynamic) -> Result(a, List(DecodeError)) {
+  interpret(reader, term, dynamic.classify)
+}
+
+@external(erlang, "remora_codec_shape", "write")
+pub fn write(writer: Shape, value: a) -> Dynamic
+
+/// As `write`. The error names the first constructor that the writer lacks.
+@external(erlang, "remora_codec_shape", "try_write")
+pub fn try_write(writer: Shape, value: a) -> Result(Dynamic, String)
+
+/// A Gleam decoder that fails must still return a value of its type, and this
+/// makes one. `term` is the one that was refused.
+pub fn placeholder(reader: Shape, term: Dynamic) -> Dynamic {
+  case reader {
+    IsString | IsBitArray -> dynamic.string("")
+    IsInt -> dynamic.int(0)
+    IsFloat -> dynamic.float(0.0)
+    IsBool -> dynamic.bool(False)
+    IsPid -> own_pid()
+    ListOf(_) -> dynamic.list([])
+    OptionOf(_) -> to_dynamic(None)
+    TupleOf(_, parts) -> dynamic.array(list.map(parts, placeholder(_, term)))
+    DictOf(..) -> dynamic.properties([])
+    Optional(default:, ..) -> default
+    Lazy(build) -> {
+      stop_probe(term)
+      placeholder(build(), term)
+    }
+    OneOf(forms) -> first_without_recursion(forms, form_placeholder)
+    Tagged(shape:, ..) | Either(first: shape, ..) -> placeholder(shape, term)
+    Wrapped(shape, wrap) -> wrap(placeholder(shape, term))
+    Decoded(attempt) -> placeholder_for(term, attempt)
+    Anything | IsNil | Listed(_) | Tagging(..) | Unwrapped(..) ->
+      to_dynamic(Nil)
+  }
+}
+
+fn form_placeholder(form: Form, probe: Dynamic) -> Dynamic {
+  case list.map(form.fields, placeholder(_, probe)) {
+    [] -> form.constructor
+    fields -> dynamic.array([form.constructor, ..fields])
+  }
+}
+
+/// Whether a user's decoder is being asked for its placeholder with this term.
+@external(erlang, "remora_codec_ffi", "is_probe")
+pub fn is_probe(term: Dynamic) -> Bool
+
+@external(erlang, "remora_codec_shape", "read")
+fn interpret(
+  shape: Shape,
+  term: Dynamic,
+  classify: fn(Dynamic) -> String,
+) -> Result(a, List(DecodeError))
+
+@external(erlang, "remora_codec_ffi", "first_without_recursion")
+fn first_without_recursion(
+  forms: List(Form),
+  make: fn(Form, Dynamic) -> Dynamic,
+) -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "placeholder_for")
+fn placeholder_for(term: Dynamic, attempt: Attempt) -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "stop_probe")
+fn stop_probe(term: Dynamic) -> Nil
+
+@external(erlang, "remora_codec_ffi", "identity")
+fn to_dynamic(value: a) -> Dynamic
+
+@external(erlang, "erlang", "self")
+fn own_pid() -> Dynamic
