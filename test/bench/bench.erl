@@ -26,7 +26,7 @@
 %% Environment, set by run.sh: REMORA_BIN, REMORA_TESTNODE (skipped when missing), BENCH_RAW_EI, BENCH_RUNS,
 %% BENCH_JSON, BENCH_RESULTS, BENCH_DIR.
 -module(bench).
--export([main/0, record/3, cpu_ns/1, rss_mb/1]).
+-export([main/0, record/3, median/1, cpu_ns/1, rss_mb/1]).
 %% run on the client
 -export([gen_call/1, bare_call/1, pipelined_native/2, rpc_call/1, erpc_call/1, pipelined/1, one_to_64/1, flood/1, payload/3]).
 

@@ -16,6 +16,10 @@
 #   BENCH_ONLY=broadcast  broadcasts beside one relay for each VM (broadcast.erl); BENCH_MODES="hidden" selects modes
 #   BENCH_ONLY=crowd      many processes join, register and exit, beside pg and syn (crowd.erl)
 #   BENCH_ONLY=room       a room of 100 in which each join and leave is announced, beside pg (room.erl)
+#   BENCH_ONLY=wide       each feature through Gleam, Erlang, the commands and HTTP, beside what a user would pick instead,
+#                         with the worst ratio of CPU time first (wide/src/wide.erl). BENCH_ROWS=REGEX selects rows by name,
+#                         REMORA_SEED=N repeats the drawn payloads, BENCH_HIDDEN=1 hides the companions, BENCH_ROUND_MS=60
+#                         is the CPU time of a round, and GLEAM_DEPS names Gleam's libraries (test/gleam/libraries.sh)
 #   BENCH_PHOENIX="DIR.." the ebins of github.com/phoenixframework/phoenix_pubsub and of Elixir with its logger
 #   BENCH_ONLY=durable    durable entities beside the recipe of entity_state.md, on PostgreSQL; needs root
 #   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
@@ -70,8 +74,9 @@ calls() {
   [ -s "$BENCH_JSON" ] || { echo "bench: ended without a result" >&2; exit 1; }
 }
 durable() { "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench; }
+wide() { "$root/test/gleam/on_otp27.sh" "$root/test/bench/wide/run.sh" "$build"; }
 
-complete=${BENCH_ONLY:-calls fleet native entities broadcast crowd room}
+complete=${BENCH_ONLY:-calls fleet native entities broadcast crowd room wide}
 case ${BENCH_ONLY:-} in
   scale)
     run scale
@@ -86,6 +91,10 @@ case ${BENCH_ONLY:-} in
   calls) (unset BENCH_ONLY && calls) ;;
   native) native ;;
   durable) durable ;;
+  wide)
+    wide
+    [ -e "$BENCH_RESULTS" ] || exit 0 # Not every row has a limit.
+    ;;
   entities | broadcast | crowd | room) run "$BENCH_ONLY" ;;
   '')
     calls
@@ -95,6 +104,7 @@ case ${BENCH_ONLY:-} in
     run broadcast
     run crowd
     run room
+    wide
     if [ "$(id -u)" = 0 ]; then
       durable
       complete="$complete durable"
@@ -104,6 +114,7 @@ case ${BENCH_ONLY:-} in
     ;;
   *) calls ;;
 esac
+case $complete in *wide*) complete="$complete${BENCH_SYN:+ wide_syn}" ;; esac
 # These options select some measures of a part.
-if [ -n "${BENCH_PARTS:-}${BENCH_MODES:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ]; then complete=; fi
+if [ -n "${BENCH_PARTS:-}${BENCH_MODES:-}${BENCH_ROWS:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ]; then complete=; fi
 BENCH_COMPLETE=$complete python3 -B "$root/test/bench/judge.py" "$BENCH_RESULTS"

@@ -7,7 +7,7 @@
 %%   scope_bulk       names/s   register_many of 50,000, until the last VM sees them
 %%   scope_members    ns   a group of 100 with metadata, beside pg:get_members/1 (beam)
 -module(scopes).
--export([start/1, stop/1, vms/2, vms/3, modules/0, syn/0, scope_one/2, scope_busy/2, scope_full/2, scope_bulk/2, scope_members/2]).
+-export([start/1, stop/1, vms/2, vms/3, modules/0, syn/0, syn_at/0, scope_one/2, scope_busy/2, scope_full/2, scope_bulk/2, scope_members/2]).
 %% run on the nodes
 -export([one/1, busy/1, together/3, full/1, bulk/1, lookup/0, members/1, each/1]).
 
