@@ -24,7 +24,8 @@ row(#{ours := Ours, peer := Peer, theirs := Theirs, input := Input}, Sides) ->
             end)
         end)
     catch
-        Class:Reason:Stack -> {error, {Class, Reason, Stack}}
+        exit:Reason -> {error, Reason};
+        error:Reason:Stack -> {error, {Reason, Stack}}
     end.
 
 -spec idle_load([wide_cluster:vm()]) -> float().

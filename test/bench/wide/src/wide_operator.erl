@@ -1,8 +1,9 @@
 %% The rows' work through the commands and HTTP, and with OTP's erl_call.
 -module(wide_operator).
--export([ping/1, call/1, registered/1, status/1, groups/1, scope/1, groups_by_erl_call/1, http/1,
-         healthz/1]).
+-export([ping/1, call/1, registered/1, status/1, groups/1, scope/1, http/1, healthz/1]).
 -export([erl_call/1]).
+%% erl_call runs these, because its arguments cannot be binaries.
+-export([group_members/1, scope_names/0]).
 
 -type input() :: wide_table:input().
 -type work() :: wide_table:work().
@@ -29,25 +30,27 @@ status(Input) ->
 
 -spec groups(input()) -> work().
 groups(Input) ->
-    remora([groups, companion(), group_term(Input)]).
+    Group = binary_to_list(wide_fixtures:group(subjects, Input)),
+    remora([groups, companion(), "<<\"" ++ Group ++ "\">>"]).
 
 -spec scope(input()) -> work().
 scope(Input) ->
     wide_fixtures:scope_keys(Input),
     remora([scope, companion(), devices]).
 
--spec groups_by_erl_call(input()) -> work().
-groups_by_erl_call(Input) ->
-    run_erl_call("remora_groups members [" ++ group_term(Input) ++ "]").
-
 -spec erl_call(Apply :: string()) -> wide_table:prepare().
-erl_call(Apply) -> fun(_) -> run_erl_call(Apply) end.
+erl_call(Apply) ->
+    fun(_) ->
+        Program = filename:join([code:root_dir(), "bin", "erl_call"]),
+        command(Program, ["-R", "-name", node(), "-c", erlang:get_cookie(), "-a", Apply])
+    end.
 
-run_erl_call(Apply) ->
-    Program = filename:join([code:root_dir(), "bin", "erl_call"]),
-    command(Program, ["-R", "-name", node(), "-c", erlang:get_cookie(), "-a", Apply]).
+-spec group_members(pos_integer()) -> {ok, [pid()]}.
+group_members(Count) ->
+    {ok, _} = remora_groups:members(wide_fixtures:group(subjects, #{members => Count})).
 
-group_term(Input) -> lists:flatten(io_lib:format("~p", [wide_fixtures:group(subjects, Input)])).
+-spec scope_names() -> {ok, list()}.
+scope_names() -> {ok, _} = remora_scope:names(devices, <<>>).
 
 companion() ->
     {ok, Name} = remora@cluster:companion(),

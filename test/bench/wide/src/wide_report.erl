@@ -20,7 +20,7 @@ targets() ->
      {wide_join_and_call, groups, "^gleam join, call by name"},
      {wide_join_and_call, scope, "^gleam scope join, call by name"},
      {wide_read, whereis, "^gleam whereis"},
-     {wide_read, members, "^gleam members"},
+     {wide_read, members, "^gleam members of"},
      {wide_read, closest, "^gleam closest"},
      {wide_read, scope_members, "^gleam scope members"},
      {wide_read, scope_lookup, "^gleam scope lookup"},
@@ -47,7 +47,7 @@ end_run(Results, Possible) ->
     io:format("~nMicroseconds and reductions for one operation. A ratio is peer / remora.~n"),
     line("row", "peer", ["CPU", "peer's", "ratio", "wall", "peer's", "ratio", "reds", "peer's"]),
     lists:foreach(fun print/1, Measured),
-    [io:format("FAILED  ~s: ~0tP~n", [Name, Reason, 30])
+    [io:format("FAILED  ~s: ~0tP~n", [Name, Reason, 20])
      || {#{name := Name}, {error, Reason}} <- Results],
     Ratios = [{Row, Ratio} || {Ratio, Row, _, _} <- Measured],
     [record(Target, fun lists:min/1, Ratios, Possible) || Target <- targets()],

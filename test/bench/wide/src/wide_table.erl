@@ -180,7 +180,7 @@ commands() ->
      {"cli call", fun wide_operator:call/1,
       "erl_call*", wide_operator:erl_call("erlang node"), [#{}]},
      {"cli groups, members of {members}", fun wide_operator:groups/1,
-      "erl_call*", fun wide_operator:groups_by_erl_call/1, members([3_000])}].
+      "erl_call*", wide_operator:erl_call("wide_operator group_members [3000]"), members([3_000])}].
 
 %% `global' does not reach 100,000 names within minutes.
 full_tables() ->
@@ -188,8 +188,7 @@ full_tables() ->
     [{"gleam scope names, 100 of {keys}", fun wide_gleam_scope:names/1,
       "syn", fun wide_syn:names/1, [#{keys => 100_000}]},
      {"cli scope, {keys} names", fun wide_operator:scope/1,
-      "erl_call*", wide_operator:erl_call("remora_scope names [devices, <<>>]"),
-      [#{keys => 100_000}]}] ++
+      "erl_call*", wide_operator:erl_call("wide_operator scope_names"), [#{keys => 100_000}]}] ++
     whereis_among([#{names => 10_000, outcome => found}]) ++
     [{"gleam names, {names}", fun wide_gleam:names/1,
       "global*", fun wide_peers:names/1, [#{names => 10_000}]},
