@@ -68,6 +68,7 @@ with_callers(#{vms := [First | _] = Vms} = Side, Prepare, Input, Use) ->
         wide_cluster:call(First, wide_callers, stop, [Callers])
     end.
 
+%% A round also pays for one drain, so a much shorter one overstates the cost of a write.
 round_us() -> 1_000 * list_to_integer(os:getenv("BENCH_ROUND_MS", "60")).
 
 %% Returns how often each caller must repeat the operation to use the target's CPU time.
