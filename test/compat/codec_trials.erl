@@ -28,7 +28,7 @@ compare([Seed, Count, File]) ->
     io:format("~b passed, ~b failed~n", [length(Pairs) - length(Different), length(Different)]),
     halt(min(1, length(Different))).
 
-%% The last release refused some renamed labels because of a similar record that was not in the term.
+%% The last release refused some renamed labels for a similar record that was not in the term.
 binding(Type, Results) ->
     Names = constructors(Type),
     HasSimilar = length(Names) > length(lists:usort(Names)),
