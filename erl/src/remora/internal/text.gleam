@@ -50,7 +50,7 @@ pub fn missing_variant(constructor: String) -> String {
   <> "; list it in codec.variants, with its fields passed to it unchanged"
 }
 
-pub const errors_max: Int = 5
+const errors_max: Int = 5
 
 pub fn unexpected_shape(errors: List(decode.DecodeError)) -> String {
   list.take(errors, errors_max) |> list.map(one_shape) |> string.join(", and ")
@@ -84,7 +84,3 @@ fn shorten(text: String, bytes: Int) -> String {
 
 @external(erlang, "remora_text", "cut")
 fn cut(text: String, bytes: Int) -> String
-
-pub fn labels(labels: List(String)) -> String {
-  "the labels (" <> string.join(labels, ", ") <> ")"
-}
