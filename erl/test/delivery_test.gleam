@@ -89,13 +89,13 @@ pub fn the_sender_hears_of_a_missing_constructor_test() {
   let assert Error(error) = messaging.send(remote, Cancel(1))
   let why = messaging.describe_send_error(error)
   let assert "the codec has no variant for Cancel/1" <> _ = why
-  let assert True = error == messaging.MissingConstructor(why)
+  let assert True = error == messaging.MissingVariant(why)
   let assert True =
     messaging.send_global(name, Cancel(1), orders) == Error(error)
   let assert True =
     messaging.send_batch([#(remote, Cancel(1))]) == [Error(error)]
 
-  let failed = Error(messaging.CallMissingConstructor(why))
+  let failed = Error(messaging.CallMissingVariant(why))
   let assert True = messaging.call(remote, 5000, codec.int, cancel) == failed
   let assert True =
     messaging.call_server(remote, 5000, codec.int, Cancel(1)) == failed

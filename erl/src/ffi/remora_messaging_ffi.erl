@@ -45,7 +45,7 @@ request(Encoded) ->
                 ok -> {ok, Term};
                 {error, _} = Error -> Error
             end;
-        {error, Why} -> {error, {call_missing_constructor, Why}}
+        {error, Why} -> {error, {call_missing_variant, Why}}
     end.
 
 %% As remora_messaging:call/3 does it: a reader that follows a correlation id finds the failure in the companion's log.
@@ -92,7 +92,7 @@ call_server(Pid, Request, Ms) -> call_result(remora_messaging:call(Pid, Request,
 call_result({ok, _} = Ok) -> Ok;
 call_result({error, timeout}) -> {error, call_timeout};
 call_result({error, {too_large, Bytes, Max}}) -> {error, {call_too_large, Bytes, Max}};
-call_result({error, {call_missing_constructor, _}} = Error) -> Error;
+call_result({error, {call_missing_variant, _}} = Error) -> Error;
 call_result({error, {nodedown, _}}) -> {error, {call_down, <<"noconnection">>}};
 call_result({error, {exit, Reason}}) -> {error, {call_down, down_reason(Reason)}};
 call_result({error, Reason}) -> {error, {call_down, down_reason(Reason)}}.

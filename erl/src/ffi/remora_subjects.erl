@@ -15,7 +15,7 @@
 relay(Owner, Decode, Send) ->
     IsHere = node(Owner) =:= node() andalso is_process_alive(Owner),
     case {IsHere, remora_state:is_running()} of
-        {true, true} -> find_or_start(Owner, Decode, Send);
+        {true, true} -> find_or_start(Owner, remora_broadcast_server:share_decoder(Decode), Send);
         {true, false} -> {error, not_started};
         {false, _} -> {error, no_local_owner}
     end.

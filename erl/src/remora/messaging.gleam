@@ -56,8 +56,8 @@ pub type SendError {
   /// No process has this name now.
   NoSuchName(name: String)
   /// A constructor in the message is missing from its `codec.variants`, and
-  /// `reason` says which one. Nothing was sent.
-  MissingConstructor(reason: String)
+  /// `why` says which one. Nothing was sent.
+  MissingVariant(why: String)
   /// No companion runs, so it is not known who has the name. Messages to a
   /// `Remote` need none.
   Unavailable(why: Unavailable)
@@ -75,8 +75,8 @@ pub type CallError {
   CallDown(reason: String)
   /// The message is too large; see `SendError`.
   CallTooLarge(bytes: Int, limit: Int)
-  /// The request cannot be encoded; see `MissingConstructor`. Nothing was sent.
-  CallMissingConstructor(reason: String)
+  /// The request cannot be encoded; see `MissingVariant`. Nothing was sent.
+  CallMissingVariant(why: String)
   /// The answer has another shape than expected.
   CallBadReply(error: codec.DecodeError)
 }
@@ -239,13 +239,13 @@ pub fn send(
 ) -> Result(Nil, SendError) {
   case encode_for(remote, message) {
     Ok(term) -> send_term(remote.pid, term)
-    Error(reason) -> Error(MissingConstructor(reason))
+    Error(reason) -> Error(MissingVariant(reason))
   }
 }
 
 fn encode(codec: Codec(a), value: a) -> Result(Dynamic, SendError) {
   codec.try_to_term(codec, value)
-  |> result.map_error(MissingConstructor)
+  |> result.map_error(MissingVariant)
 }
 
 /// Sends a message to whoever has the name now.
@@ -393,7 +393,7 @@ pub fn call_server(
 ) -> Result(reply, CallError) {
   use request <- result.try(
     encode_for(remote, message)
-    |> result.map_error(CallMissingConstructor),
+    |> result.map_error(CallMissingVariant),
   )
   use term <- result.try(server_call(remote.pid, request, milliseconds))
   codec.from_term(answer, term)
@@ -477,7 +477,7 @@ pub fn describe_send_error(error: SendError) -> String {
   case error {
     TooLarge(bytes, limit) -> text.too_large(bytes, limit)
     NoSuchName(name) -> "no process is registered as \"" <> name <> "\""
-    MissingConstructor(reason) -> reason
+    MissingVariant(reason) -> reason
     Unavailable(why) -> unavailable.describe(why)
   }
 }
@@ -493,7 +493,7 @@ pub fn describe_send_error(error: SendError) -> String {
 pub fn describe_call_error(error: CallError) -> String {
   case error {
     CallTimeout -> "the call timed out; the process may still handle it"
-    CallDown(reason) | CallMissingConstructor(reason) ->
+    CallDown(reason) | CallMissingVariant(reason) ->
       "the call failed without a reply: " <> reason
     CallTooLarge(bytes, limit) -> text.too_large(bytes, limit)
     CallBadReply(error) ->
