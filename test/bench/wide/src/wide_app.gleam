@@ -8,9 +8,10 @@ import remora
 import remora/codec
 import remora/entity.{type Entities}
 import remora/messaging.{type ReplyTo}
+import remora/remote_call.{type Function}
 import remora/scope.{type Scope}
 import remora/singleton.{type Address}
-import wide_types.{type Item, type Message, Ask, Ping, Tell}
+import wide_types.{type Item, type Message, type Payload, Ask, Ping, Tell}
 
 pub type Server(payload, reply) =
   actor.Builder(Nil, Message(payload, reply), Subject(Message(payload, reply)))
@@ -25,6 +26,10 @@ pub fn start(options: remora.Builder) -> actor.StartResult(Supervisor) {
 
 pub fn devices() -> Scope(String, Item) {
   scope.new("devices", codec.string, wide_types.item())
+}
+
+pub fn accept() -> Function(Payload, Bool) {
+  remote_call.function(fn(_) { True }, wide_types.payload(), codec.bool)
 }
 
 pub fn host_entities(

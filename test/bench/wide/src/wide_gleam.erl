@@ -4,7 +4,7 @@
          multicall/1, monitor_process/1, monitor_node/1, entity_call/1, entity_call_with_new_kind/1,
          entity_send/1, singleton_call/1, find_name/1, names/1, register_subject/1,
          register_among/1, join/1, join_and_call/1, join_subject/1, members/1, closest/1,
-         broadcast/1, broadcast_at_once/1, cluster_nodes/1, leader/1, alive/1]).
+         broadcast/1, broadcast_at_once/1, checked_rpc/1, cluster_nodes/1, leader/1, alive/1]).
 -import(wide_payloads, [value/1, bare/1, message_codec/1]).
 
 -type input() :: wide_table:input().
@@ -67,6 +67,11 @@ ping(Caller) -> {ping, Caller}.
 rpc(#{payload := Payload} = Input) ->
     {Node, Arguments} = {atom_to_binary(wide_vm:target(Input)), [bare(Payload)]},
     fun() -> {ok, _} = remora@remote_call:call(Node, <<"erlang">>, <<"is_atom">>, Arguments) end.
+
+-spec checked_rpc(input()) -> work().
+checked_rpc(#{payload := Payload} = Input) ->
+    {Node, Value} = {atom_to_binary(wide_vm:target(Input)), value(Payload)},
+    fun() -> {ok, true} = remora@remote_call:run(fun wide_app:accept/0, Node, Value, 60_000) end.
 
 -spec cast(input()) -> work().
 cast(#{payload := Payload} = Input) ->

@@ -62,6 +62,8 @@ messages() ->
 rpc() ->
     [{"gleam rpc call, {payload}", fun wide_gleam:rpc/1, "erpc", fun wide_peers:rpc/1,
       payloads(["10 B", "10 kB", "1 MB", ?LARGE, ?DICT]) ++ crowded(["10 B", "10 kB"])},
+     {"gleam rpc run, {payload}", fun wide_gleam:checked_rpc/1, "erpc", fun wide_peers:rpc/1,
+      payloads([?SMALL, ?LARGE]) ++ crowded([?SMALL])},
      {"erlang rpc call, result {payload}", fun wide_erlang:rpc_result/1,
       "erpc", fun wide_peers:rpc_result/1, payloads(["10 B", "1 MB", ?LARGE])},
      {"erlang rpc call, same VM", fun wide_erlang:rpc_result/1,
