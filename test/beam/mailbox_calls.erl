@@ -273,8 +273,9 @@ exempt() ->
        {remora_shim, "disconnect/2"}]},
      {"It only computes, and calls no process.",
       [{remora_cluster_ffi, "down_reason/1"},
-       {remora_codec_ffi, "decode_term/2 encode_term/2 first_without_recursion/2 identity/1 is_probe/1 layout/1 "
+       {remora_codec_ffi, "decode_term/2 encode_term/2 first_without_recursion/2 identity/1 is_probe/1 "
                           "placeholder_for/2 stop_probe/1"},
+       {remora_codec_forms, "constant/1 labelled/1 positional/2"},
        {remora_codec_shape, "read/3 try_write/2 write/2"},
        {remora_entity, "register_name/2 unregister_name/1"},
        {remora_entity_error, "is_retryable/1 is_retryable/2"},

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_codec_ffi).
 
--export([identity/1, layout/1, encode_term/2, decode_term/2]).
+-export([identity/1, encode_term/2, decode_term/2]).
 -export([first_without_recursion/2, placeholder_for/2, is_probe/1, stop_probe/1]).
 
 -define(PROBE, '$remora_probe').
@@ -36,25 +36,6 @@ found(Value) -> throw({?PROBE, Value}).
 -spec stop_probe(term()) -> nil.
 stop_probe(?PROBE) -> throw(?PROBE);
 stop_probe(_) -> nil.
-
-%% Build returns a value that has a marker in place of each field. The result has the fields in the order of the tuple.
--spec layout(fun(() -> {term(), [{reference(), Field}]})) -> {ok, {atom(), [Field]}} | {error, nil}.
-layout(Build) ->
-    try
-        case Build() of
-            {Constructor, []} when is_atom(Constructor) -> {ok, {Constructor, []}};
-            {Value, [_ | _] = Fields} ->
-                [Constructor | Markers] = tuple_to_list(Value),
-                true = is_atom(Constructor),
-                {Ordered, []} = lists:mapfoldl(fun take_field/2, Fields, Markers),
-                {ok, {Constructor, Ordered}}
-        end
-    catch error:_ -> {error, nil}
-    end.
-
-take_field(Marker, Fields) ->
-    {value, {_, Field}, Rest} = lists:keytake(Marker, 1, Fields),
-    {Field, Rest}.
 
 -spec encode_term(term(), pos_integer()) -> {ok, binary()} | {error, {too_large, pos_integer(), pos_integer()}}.
 encode_term(Term, Limit) ->

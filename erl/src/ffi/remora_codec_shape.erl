@@ -6,6 +6,10 @@
 
 -export([read/3, write/2, try_write/2]).
 
+-export_type([shape/0]).
+
+-include("remora_codec_form.hrl").
+
 -import(remora_codec_errors, [unexpected/3, at/2]).
 
 -compile({inline, [renewed/2, after_element/5, by_position/1, by_label/2, first_few/1, entry/5,
@@ -33,12 +37,6 @@
          orelse Shape =:= is_bit_array andalso is_bitstring(Term)
          orelse Shape =:= is_pid andalso is_pid(Term)
          orelse Shape =:= is_nil andalso Term =:= nil)).
-
--record(form, {constructor :: term(),
-               arity :: non_neg_integer(),
-               labels :: [binary()],
-               fields :: [shape()],
-               style :: positional | labelled | with_optional}).
 
 -type shape() :: atom() | tuple().
 -type classify() :: remora_codec_errors:classify().
@@ -328,14 +326,21 @@ write_fields(#form{arity = 0}, _, _) ->
 write_fields(#form{constructor = Constructor, fields = Fields} = Form, Value, Classify) ->
     ok = remora_codec_labels:note(Constructor, Form#form.labels),
     case Form#form.style of
-        with_optional -> {ok, gather(lists:zip(Fields, tl(tuple_to_list(Value))), Constructor,
-                                     Classify)};
+        with_optional -> {ok, gather(Constructor, with_values(Fields, Value, 2), Classify)};
         _ -> by_position(elements(Fields, Value, 2, Classify))
     end.
 
+-spec with_values([shape()], tuple(), pos_integer()) -> [{shape(), term()}].
+with_values([Shape | Shapes], Value, Index) ->
+    [{Shape, element(Index, Value)} | with_values(Shapes, Value, Index + 1)];
+with_values([], Value, Index) when Index =< tuple_size(Value) ->
+    with_values([anything], Value, Index);
+with_values([], _, _) ->
+    [].
+
 %% The required fields are written first, because the labels are stored in the order of their use.
--spec gather([{shape(), term()}], Constructor :: atom(), classify()) -> tuple().
-gather(Fields, Constructor, Classify) ->
+-spec gather(Constructor :: atom(), [{shape(), term()}], classify()) -> tuple().
+gather(Constructor, Fields, Classify) ->
     Required = [write(Shape, Value, Classify) || {Shape, Value} <- Fields, not is_optional(Shape)],
     Optional = [{Label, write(Shape, Value, Classify)}
                 || {{optional, Label, _, Shape}, Value} <- Fields],

@@ -51,7 +51,6 @@ import gleam/list
 import gleam/option.{type Option}
 import remora/internal/shape.{type Shape}
 import remora/internal/text
-import remora/internal/variant
 import remora/settings
 
 /// How values of type `a` become terms, and terms become values.
@@ -99,7 +98,7 @@ pub fn new(encode: fn(a) -> Dynamic, decoder: Decoder(a)) -> Codec(a) {
 
 fn decoded(decoder: Decoder(a)) -> Shape {
   use term, then <- shape.Decoded
-  decode.run(term, decode.map(decoder, fn(value) { then(to_dynamic(value)) }))
+  decode.run(term, decode.map(decoder, fn(value) { then(untyped(value)) }))
 }
 
 /// Text: a binary in UTF-8. Other binaries are refused.
@@ -269,7 +268,7 @@ pub fn result(ok: Codec(a), error: Codec(e)) -> Codec(Result(a, e)) {
 
 /// One constructor of a type of your own, for `variants`.
 pub opaque type Variant(value) {
-  Variant(forms: Result(variant.Forms, Nil))
+  Variant(shape.Forms)
 }
 
 /// A type of your own with several constructors: one `variant` for each of
@@ -302,18 +301,36 @@ pub opaque type Variant(value) {
 /// }
 /// ```
 pub fn variants(all: List(Variant(value))) -> Codec(value) {
-  let forms = list.filter_map(all, fn(one) { one.forms })
-  Codec(
-    shape.OneOf(list.map(forms, fn(one) { one.reader })),
-    shape.Listed(list.map(forms, fn(one) { one.writer })),
-  )
+  let #(readers, writers) = split(all)
+  Codec(shape.OneOf(readers), shape.Listed(writers))
+}
+
+fn split(all: List(Variant(value))) -> #(List(shape.Form), List(shape.Form)) {
+  case all {
+    [] -> #([], [])
+    [Variant(shape.Formless), ..rest] -> split(rest)
+    [Variant(shape.Forms(reader, writer)), ..rest] -> {
+      let #(readers, writers) = split(rest)
+      #([reader, ..readers], [writer, ..writers])
+    }
+  }
 }
 
 /// The fields of one constructor, as `field` and `success` list them.
 pub opaque type Fields(value) {
-  Field(field: variant.Field, next: fn(Dynamic) -> Fields(value))
+  // remora_codec_forms reads these.
+  Field(label: String, codec: Codec(Dynamic), next: Next(value))
+  OptionalField(
+    label: String,
+    default: Dynamic,
+    codec: Codec(Dynamic),
+    next: Next(value),
+  )
   Complete(value: value)
 }
+
+type Next(value) =
+  fn(Dynamic) -> Fields(value)
 
 /// A record with any number of fields. List each with `field`, and end with
 /// `success`. The value travels as the tuple that Gleam makes of it.
@@ -362,7 +379,7 @@ pub fn record(fields: Fields(value)) -> Codec(value) {
 /// }
 /// ```
 pub fn variant(fields: Fields(value)) -> Variant(value) {
-  Variant(variant.labelled(fn() { with_markers(fields, []) }))
+  Variant(labelled(fields))
 }
 
 /// One field of a `record` or `variant`. The label appears in decoding errors
@@ -377,8 +394,7 @@ pub fn field(
   codec: Codec(a),
   next: fn(a) -> Fields(value),
 ) -> Fields(value) {
-  variant.Required(label, codec.reader, codec.writer)
-  |> Field(fn(marker) { next(believe(marker)) })
+  Field(label, untyped(codec), untyped(next))
 }
 
 /// A field that a later release adds, at any position of its constructor. A
@@ -409,26 +425,12 @@ pub fn optional_field(
   codec: Codec(a),
   next: fn(a) -> Fields(value),
 ) -> Fields(value) {
-  variant.Optional(label, codec.reader, codec.writer, to_dynamic(default))
-  |> Field(fn(marker) { next(believe(marker)) })
+  OptionalField(label, untyped(default), untyped(codec), untyped(next))
 }
 
 /// Ends the fields of a `record` or `variant` with the value that they make.
 pub fn success(value: value) -> Fields(value) {
   Complete(value)
-}
-
-fn with_markers(
-  fields: Fields(value),
-  seen: List(#(Dynamic, variant.Field)),
-) -> #(value, List(#(Dynamic, variant.Field))) {
-  case fields {
-    Complete(value) -> #(value, seen)
-    Field(field, next) -> {
-      let marker = new_marker()
-      with_markers(next(marker), [#(marker, field), ..seen])
-    }
-  }
 }
 
 /// A codec that is built only when it is used, for a type that contains itself.
@@ -478,7 +480,7 @@ pub fn lazy(build: fn() -> Codec(a)) -> Codec(a) {
 /// }
 /// ```
 pub fn variant0(constructor: value) -> Variant(value) {
-  Variant(Ok(variant.constant(to_dynamic(constructor))))
+  Variant(constant(constructor))
 }
 
 /// A constructor with one field; see `variants`. Give the constructor itself.
@@ -493,7 +495,7 @@ pub fn variant0(constructor: value) -> Variant(value) {
 /// let assert Ok(Some(33)) = codec.decode(age, bits)
 /// ```
 pub fn variant1(constructor: fn(a) -> value, a: Codec(a)) -> Variant(value) {
-  Variant(variant.positional(constructor, [unlabelled(a)]))
+  Variant(positional(constructor, [untyped(a)]))
 }
 
 /// A constructor with two fields; see `variants`.
@@ -517,7 +519,7 @@ pub fn variant2(
   a: Codec(a),
   b: Codec(b),
 ) -> Variant(value) {
-  Variant(variant.positional(constructor, [unlabelled(a), unlabelled(b)]))
+  Variant(positional(constructor, [untyped(a), untyped(b)]))
 }
 
 /// A constructor with three fields; see `variants`. For more fields, use
@@ -543,13 +545,7 @@ pub fn variant3(
   b: Codec(b),
   c: Codec(c),
 ) -> Variant(value) {
-  [unlabelled(a), unlabelled(b), unlabelled(c)]
-  |> variant.positional(constructor, _)
-  |> Variant
-}
-
-fn unlabelled(codec: Codec(a)) -> variant.Field {
-  variant.Required("_", codec.reader, codec.writer)
+  Variant(positional(constructor, [untyped(a), untyped(b), untyped(c)]))
 }
 
 /// A codec out of a decoder alone: a value travels as the term that it is. What
@@ -822,7 +818,7 @@ pub fn decoder(codec: Codec(a)) -> Decoder(a) {
   case read {
     Ok(value) -> decode.success(value)
     Error(errors) ->
-      decode.failure(believe(shape.placeholder(reader, term)), expected: "")
+      decode.failure(untyped(shape.placeholder(reader, term)), expected: "")
       |> decode.map_errors(fn(_) { errors })
   }
 }
@@ -862,17 +858,18 @@ pub fn describe_decode_error(error: DecodeError) -> String {
   }
 }
 
+// Shapes have no types. The signatures of this module keep them apart.
 @external(erlang, "remora_codec_ffi", "identity")
-fn to_dynamic(value: a) -> Dynamic
+fn untyped(value: a) -> b
 
-@external(erlang, "remora_codec_ffi", "identity")
-fn believe(term: Dynamic) -> a
+@external(erlang, "remora_codec_forms", "constant")
+fn constant(value: value) -> shape.Forms
 
-@external(erlang, "remora_codec_ffi", "identity")
-fn untyped(function: fn(a) -> b) -> fn(Dynamic) -> Dynamic
+@external(erlang, "remora_codec_forms", "positional")
+fn positional(constructor: function, of: List(Codec(Dynamic))) -> shape.Forms
 
-@external(erlang, "erlang", "make_ref")
-fn new_marker() -> Dynamic
+@external(erlang, "remora_codec_forms", "labelled")
+fn labelled(fields: Fields(value)) -> shape.Forms
 
 @external(erlang, "remora_codec_ffi", "encode_term")
 fn encode_term(term: Dynamic, limit: Int) -> Result(BitArray, EncodeError)

@@ -34,8 +34,7 @@ pub type Shape {
   Unwrapped(unwrap: fn(Dynamic) -> Dynamic, shape: Shape)
 }
 
-/// One constructor. `arity` counts the elements that follow it in the tuple
-/// that is read or written, and `labels` are those of its required fields.
+/// One constructor. `remora_codec_form.hrl` explains the fields.
 pub type Form {
   Form(
     constructor: Dynamic,
@@ -44,6 +43,11 @@ pub type Form {
     fields: List(Shape),
     style: Style,
   )
+}
+
+pub type Forms {
+  Forms(reader: Form, writer: Form)
+  Formless
 }
 
 pub type Style {
@@ -58,14 +62,10 @@ pub type Attempt =
 
 /// Values whose parts are all written as they are need not be visited.
 pub fn unless_plain(parts: List(Shape), writer: Shape) -> Shape {
-  case are_plain(parts) {
+  case list.all(parts, fn(part) { part == Anything }) {
     True -> Anything
     False -> writer
   }
-}
-
-pub fn are_plain(writers: List(Shape)) -> Bool {
-  list.all(writers, fn(writer) { writer == Anything })
 }
 
 pub fn read(reader: Shape, term: Dynamic) -> Result(a, List(DecodeError)) {
