@@ -5,13 +5,15 @@
 -compile([export_all, nowarn_export_all]).
 
 all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_is_noticed, full_queues,
-          calls_expire_in_time, shards_end_before_their_lease].
+          a_write_holds_only_its_key, a_hasty_call_takes_only_its_own_along,
+          held_letters_precede_the_release, calls_expire_in_time, shards_end_before_their_lease].
 
 -define(SEEDS, lists:seq(1, 300)).
 
 %% ---- the outbox, against an owner that opens, delivers, closes and fails ---------------------------------------------
 
--record(world, {box = remora_entity_outbox:new(8), next = 1, token = 1, channel = none, wire = [], acks = [], delivered = [], told = #{}}).
+-record(world, {box = remora_entity_outbox:new(8), next = 1, token = 1, channel = none, wire = [], acks = [], delivered = [], told = #{},
+                waits = [], reminders = []}).
 
 graceful_moves_lose_nothing(_) ->
     [begin
@@ -30,6 +32,40 @@ failures_repeat_nothing(_) ->
 a_forgotten_ack_is_noticed(_) ->
     #world{delivered = Delivered} = history(1, [close_without_acks]),
     ?assertNotEqual(lists:usort(Delivered), Delivered).
+
+a_write_holds_only_its_key(_) ->
+    Sends = [submission(1, a, ann, send, written(1)), submission(2, a, ben, send, none),
+             submission(3, b, ben, send, none), submission(4, a, ann, send, written(4))],
+    ?assertEqual([[], [], [3], [], [1, 2], [4]], departures(Sends ++ [awaited(2), awaited(5)])).
+
+a_hasty_call_takes_only_its_own_along(_) ->
+    Letters = [submission(1, a, ann, send, written(1)), submission(2, a, ben, send, written(2)),
+               submission(3, a, ben, {call, 100}, none), submission(4, a, cid, send, none)],
+    ?assertEqual([[], [], [], [], [2, 3], [1, 4]], departures(Letters ++ [{after_ms, 50}, awaited(3)])).
+
+held_letters_precede_the_release(_) ->
+    ?assertEqual([[], [], [1, release]],
+                 departures([submission(1, a, ann, send, written(1)), seal, {after_ms, 1_000}])).
+
+submission(Id, Key, Caller, Mode, Writes) -> {submit, #letter{id = Id, key = Key}, Mode, Caller, Id, Writes}.
+
+written(At) -> {[{scope, chat}], At, []}.
+
+awaited(BeganAt) -> {awaited, n, #{{scope, chat} => BeganAt}}.
+
+%% What each event makes an open channel transmit.
+departures(Events) ->
+    Opening = [{owner, {n, 1}}, submission(0, first, ann, send, none), opened, {acks, [{0, kept}]}],
+    {Left, _} = lists:mapfoldl(fun depart/2, {[], remora_entity_outbox:new(8)}, Opening ++ Events),
+    lists:nthtail(length(Opening), Left).
+
+depart({after_ms, Ms}, {Earlier, _} = State) ->
+    {remind, Ms, Event} = lists:keyfind(Ms, 2, [Effect || {remind, _, _} = Effect <- Earlier]),
+    depart(Event, State);
+depart(Event, {Earlier, Before}) ->
+    {Effects, Box} = remora_entity_outbox:handle(Event, 0, Before),
+    {[case What of {#letter{id = Id}, _} -> Id; _ -> What end || {transmit, What} <- Effects],
+     {Earlier ++ Effects, Box}}.
 
 %% The model is a map from each call to its deadline.
 calls_expire_in_time(_) ->
@@ -68,14 +104,18 @@ full_queues(_) ->
          ?assertEqual(key_is_full, remora_entity_buffer:reserve(Letter, 5_000, Moved))
      end || {Message, Max} <- [{small, 100_000}, {binary:copy(<<0>>, 1 bsl 20), 256}]].
 
-is_refusal(Outcome) -> Outcome =:= shard_is_full orelse element(1, Outcome) =:= not_delivered.
+is_refusal(Outcome) -> lists:member(Outcome, [shard_is_full, shard_is_held]) orelse element(1, Outcome) =:= not_delivered.
 
 history(Seed, Faults) ->
     rand:seed(exsss, Seed),
-    Steps = [pick([submit, submit, open, deliver, deliver, ack, retry, pick(Faults)]) || _ <- lists:seq(1, 400)],
-    lists:foldl(fun act/2, feed({owner, {n, 1}}, #world{}), Steps ++ [close, retry, open] ++ lists:duplicate(8, deliver) ++ [ack]).
+    Steps = [pick([submit, submit, open, deliver, deliver, ack, retry, pick([catch_up, remind]), pick(Faults)])
+             || _ <- lists:seq(1, 400)],
+    lists:foldl(fun act/2, feed({owner, {n, 1}}, #world{}), Steps ++ [close, retry, open, catch_up, catch_up] ++ lists:duplicate(8, deliver) ++ [ack]).
 
-act(submit, #world{next = Id} = W) -> feed({submit, #letter{id = Id}, {call, infinity}, self(), Id, none}, W#world{next = Id + 1});
+act(submit, #world{next = Id} = W) ->
+    feed(submission(Id, key, self(), {call, infinity}, pick([none, written(Id)])), W#world{next = Id + 1});
+act(catch_up, #world{waits = Waits} = W) -> lists:foldl(fun feed/2, W#world{waits = []}, Waits);
+act(remind, #world{reminders = [_ | _] = All} = W) -> feed(pick(lists:sublist(All, 8)), W);
 act(cancel, #world{next = Next} = W) when Next > 1 -> feed({cancel, Next - 1, Next - 1}, W);
 act(open, #world{channel = connecting} = W) -> feed(opened, W#world{channel = open});
 act(deliver, #world{wire = [Id | Wire]} = W) -> W#world{wire = Wire, acks = [Id | W#world.acks], delivered = W#world.delivered ++ [Id]};
@@ -106,6 +146,8 @@ effect(disconnect, W) -> W#world{channel = none, wire = [], acks = []};
 effect({transmit, {#letter{id = Id}, _}}, #world{channel = open, wire = Wire} = W) -> W#world{wire = Wire ++ [Id]};
 effect({tell, Id, Outcome}, #world{told = Told} = W) -> W#world{told = maps:merge(#{Id => Outcome}, Told)};
 effect({transmit, {calls_ended, _}}, #world{channel = open} = W) -> W;
+effect({await, n, _}, #world{waits = Waits, next = Now} = W) -> W#world{waits = Waits ++ [awaited(Now)]};
+effect({remind, _, Event}, #world{reminders = Earlier} = W) -> W#world{reminders = [Event | Earlier]};
 effect({watch, _, _}, W) -> W;
 effect({set_timer, _}, W) -> W.
 

@@ -12,8 +12,9 @@
 
 cases() ->
     [every_way_follows_a_join, every_write_is_followed, an_entity_is_a_sender_too, a_late_owner_is_awaited,
-     many_newcomers_at_once, only_writers_wait_and_only_for_the_owner, a_hung_owner_costs_one_wait,
-     a_hung_companion_fails_no_call, a_waiting_entity_keeps_its_queue,
+     many_newcomers_at_once, only_writers_wait_and_only_for_the_owner, a_hung_owner_holds_up_no_sender,
+     a_hung_companion_fails_no_call, a_hung_companion_fails_no_send,
+     a_waiting_entity_keeps_its_queue, writes_for_many_shards_share_their_waits,
      callers_that_missed_a_move_share_a_wait, a_node_that_was_declared_dead_is_awaited].
 
 peers() -> lists:duplicate(3, shim_ct:peer_opts(?MODULE, [entity_app])).
@@ -195,19 +196,39 @@ only_writers_wait_and_only_for_the_owner(Config) ->
         end)
     end).
 
-a_hung_owner_costs_one_wait(Config) ->
+%% A sender that waited for each of these joins would outlast the case.
+a_hung_owner_holds_up_no_sender(Config) ->
     [A, B, _] = remora_ct:peers(Config),
+    Numbers = lists:seq(1, 1_000),
     while_frozen(B, fun() ->
         on_sender(Config, fun(Owner) ->
-            Send = fun(Numbers) -> [entity_app:cast(hung, Number) || Number <- Numbers] end,
-            ?assertEqual([{[Owner], ?BARRIER_MS}], waits(fun() -> join(), Send([1, 2, 3]) end)),
-            ?assertEqual([], waits(fun() -> Send([4, 5]) end)),
             Call = fun() -> join(), {error, _} = remora_entity:call(things, room, who, 100) end,
-            ?assertEqual([{[Owner], 50}], waits(Call))
+            ?assertEqual([{[Owner], 50}], waits(Call)),
+            [begin join(), entity_app:cast(hung, Number) end || Number <- Numbers],
+            ?assertMatch({ok, _}, remora_entity:call(users, ann, who, ?LONG_MS))
         end)
     end),
     {ok, _} = rcall(A, entity_app, call, [hung, who]),
-    ?assertEqual([started, 1, 2, 3, 4, 5], rcall(B, entity_app, events, [hung])).
+    ?assertEqual([started | Numbers], rcall(B, entity_app, events, [hung])).
+
+%% All senders have asked by the time that the first wait begins.
+writes_for_many_shards_share_their_waits(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    [{ok, _} = rcall(Vm, supervisor, start_child,
+                     [entity_app, remora_entity:child_spec(meters, Start, #{shards => 16})])
+     || {Vm, Start} <- [{A, none}, {B, {entity_app, start_link, []}}]],
+    on_sender(Config, fun(_Owner) ->
+        Keys = lists:seq(1, 200),
+        CallAll = fun() -> [{ok, _} = remora_entity:call(meters, Key, who, ?LONG_MS) || Key <- Keys] end,
+        CallAll(),
+        Waits = waits(fun() ->
+                          ok = sys:suspend(remora_barrier_server),
+                          [begin join(), ok = remora_entity:cast(meters, Key, hello) end || Key <- Keys],
+                          ok = sys:resume(remora_barrier_server),
+                          entity_app:result(entity_app:async(CallAll))
+                      end),
+        ?assert(length(Waits) =< 2)
+    end).
 
 %% The callers read an outdated owner, while the channel to the actual one is open.
 callers_that_missed_a_move_share_a_wait(Config) ->
@@ -216,7 +237,6 @@ callers_that_missed_a_move_share_a_wait(Config) ->
         Actual = entity_app:row({owner, 0}),
         Crowd = fun() ->
                     join(),
-                    timer:sleep(2), % The time of a write is in milliseconds.
                     [cast(Number) || Number <- lists:seq(1, 50)],
                     true = await_acknowledgements()
                 end,
@@ -241,12 +261,30 @@ a_hung_companion_fails_no_call(Config) ->
         shim_ct:thaw_unnoticed(B)
     end.
 
+%% The buffer fills while its letters are held.
+a_hung_companion_fails_no_send(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    Small = fun(Start) -> remora_entity:child_spec(small, Start, #{shards => 1, buffer_size => 8}) end,
+    [{ok, _} = rcall(Vm, supervisor, start_child, [entity_app, Small(Start)])
+     || {Vm, Start} <- [{A, none}, {B, {entity_app, start_link, []}}]],
+    Who = fun() -> {ok, _} = remora_entity:call(small, little, who, ?LONG_MS) end,
+    Numbers = lists:seq(1, 10),
+    run(A, Who),
+    shim_ct:freeze_unnoticed(B),
+    try
+        run(A, fun() -> [begin join(), ok = remora_entity:cast(small, little, N) end || N <- Numbers] end)
+    after
+        shim_ct:thaw_unnoticed(B)
+    end,
+    run(A, Who),
+    ?assertEqual([started | Numbers], rcall(B, entity_app, events, [little])).
+
 a_waiting_entity_keeps_its_queue(Config) ->
     while_frozen(peer(2, Config), fun() ->
         on_sender(Config, fun(_Owner) ->
             Test = self(),
             Work = fun() ->
-                       [begin join(), cast(hello) end || _ <- [1, 2]],
+                       [begin join(), remora_entity:call(things, room, who, 400) end || _ <- [1, 2]],
                        gen_server:call(Test, held, infinity)
                    end,
             [ok = remora_entity:cast(users, ben, Message) || Message <- [{run, Work}, next]],

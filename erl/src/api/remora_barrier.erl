@@ -7,14 +7,14 @@
 -module(remora_barrier).
 
 -export([await/2, await_copy/1]).
--export([writes/0, is_due/3, await_for/3, inherit/1]).
+-export([writes/0, merge/2, is_due/3, cover/1, await_for/2, limit/1, inherit/1]).
 %% Other VMs call this.
 -export([catch_up/3]).
 -export_type([writes/0, awaited/0]).
 
 -type writes() :: remora_store:unseen().
 %% A wait covers the earlier writes of all processes to these scopes.
--type awaited() :: #{remora_local_entries:scope() => BeganAtMs :: integer()}.
+-type awaited() :: #{remora_local_entries:scope() => BeganAtUs :: integer()}.
 
 -define(WAIT_MS, 1_000).
 -define(POLL_MS, 20). % Thousands of callers may wait for a companion that is busy catching up.
@@ -31,7 +31,7 @@ await(Nodes, Timeout) ->
             {Scopes, At, Seen} = Writes,
             ok = remora_store:set_unseen_writes({Scopes, At, Behind ++ Seen}),
             Deadline = remora_time:deadline(Timeout),
-            remora_trace:keep_token(fun() -> await(Behind, Scopes, within(Timeout)) end),
+            remora_trace:keep_token(fun() -> await(Behind, Scopes, limit(Timeout)) end),
             remora_time:left(Deadline)
     end.
 
@@ -46,31 +46,41 @@ behind(_Nodes, none) ->
 behind(Nodes, {_Scopes, _At, Seen}) ->
     [Node || Node <- lists:usort(Nodes) -- [node() | Seen], lists:member(Node, nodes())].
 
+%% @doc A wait for the result covers both.
+-spec merge(writes(), writes() | none) -> writes().
+merge({Scopes, At, _}, none) -> {Scopes, At, []};
+merge({Scopes, At, _}, {Others, OtherAt, _}) -> {ordsets:union(Scopes, Others), max(At, OtherAt), []}.
+
 %% @doc Whether these writes need a wait for the node, after those that are done.
--spec is_due(writes(), node(), awaited()) -> boolean().
-is_due({Scopes, At, _} = Writes, Node, Awaited) ->
+-spec is_due(writes() | none, node(), awaited()) -> boolean().
+is_due(none, _Node, _Awaited) ->
+    false;
+is_due({Scopes, At, Seen}, Node, Awaited) ->
+    not lists:member(Node, [node() | Seen])
+        andalso lists:any(fun(Scope) -> maps:get(Scope, Awaited, At) =< At end, Scopes).
+
+%% @doc What a wait for these writes covers if it begins now.
+-spec cover(writes()) -> awaited().
+cover({Scopes, At, _}) -> maps:from_keys(Scopes, max(At + 1, erlang:monotonic_time(microsecond))).
+
+%% @doc As await/2, for the writes of other processes.
+-spec await_for(writes(), node()) -> ok.
+await_for({Scopes, _, _} = Writes, Node) ->
     case behind([Node], Writes) of
-        [] -> false;
-        [_] -> lists:any(fun(Scope) -> maps:get(Scope, Awaited, At) =< At end, Scopes)
+        [] -> ok;
+        Behind -> await(Behind, Scopes, ?WAIT_MS)
     end.
 
-%% @doc As await/2, for the writes of other processes. A wait that a timeout cuts short covers nothing.
--spec await_for([writes()], node(), timeout()) -> awaited().
-await_for(Writes, Node, Timeout) ->
-    Scopes = lists:umerge([Scopes || {Scopes, _, _} <- Writes]),
-    Began = erlang:monotonic_time(millisecond),
-    Ms = within(Timeout),
-    ok = await([Node], Scopes, Ms),
-    case remora_time:left(Began + Ms) of
-        0 when Ms < ?WAIT_MS -> #{};
-        _ -> maps:from_keys(Scopes, Began)
-    end.
+%% @doc How long a message with this timeout waits at most.
+-spec limit(timeout()) -> non_neg_integer().
+limit(infinity) -> ?WAIT_MS;
+limit(Timeout) -> min(?WAIT_MS, Timeout div 2).
 
 %% @doc The caller makes one request for that process, and takes its writes for its own. The writer
 %% cannot learn of the wait, so only the writes of the last second count: it meets a hang just once.
 -spec inherit(pid()) -> ok.
 inherit(Writer) ->
-    Since = erlang:monotonic_time(millisecond) - ?WAIT_MS,
+    Since = erlang:monotonic_time(microsecond) - 1_000 * ?WAIT_MS,
     case remora_store:unseen_writes(Writer) of
         {_, At, _} = Writes when At > Since -> remora_store:set_unseen_writes(Writes);
         _ -> ok
@@ -80,9 +90,6 @@ inherit(Writer) ->
 %% does not hear of earlier changes.
 -spec await_copy(names | {pg_scope, atom()}) -> ok.
 await_copy(Of) -> (remora_mode:current()):await_copy(Of, ?WAIT_MS).
-
-within(infinity) -> ?WAIT_MS;
-within(Timeout) -> min(?WAIT_MS, Timeout div 2).
 
 %% A node without remora answers `undef'; its `pg' gets a join as directly as from OTP.
 await(Nodes, Scopes, Ms) ->

@@ -12,7 +12,8 @@
 %%% name too. The page "Entities" of the manual has the guarantees and the limits.
 %%%
 %%% An entity sees the joins, leaves and scope writes that the sender has made before. For that, the
-%%% first message after such a write waits for the owner's node, for at most a second.
+%%% first message after such a write waits for the owner's node, for at most a second. A send does
+%%% not make its caller wait for that.
 %%%
 %%% Options:
 %%% <ul>

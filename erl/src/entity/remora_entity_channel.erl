@@ -2,8 +2,7 @@
 %%%
 %%% Each end has a process that carries the inbox's events, and the two monitor each other. The
 %%% sender writes its letters itself, until the connection is full. A helper then waits with one
-%%% letter, so that the sender never blocks, and knows which letters have not left. A helper also
-%%% waits for the writes of callers that expected another owner, or none (remora_barrier).
+%%% letter, so that the sender never blocks, and knows which letters have not left.
 %%%
 %%% The inbox gets `{open, Channel, BufferSize}', answers `opened' or `closed', and then gets:
 %%%
@@ -18,14 +17,11 @@
 -export([open/3, send/2, handle/2, check/1, close/1]).
 %% Other VMs call these. The first argument of accept/4 is the version of the protocol.
 -export([version/0, accept/4]).
-%% This is spawned.
--export([await_writes/3]).
 -export_type([channel/0]).
 
 -include("remora_entity.hrl").
 
--type request() :: {#letter{}, remora_entity_outbox:mode()} | {calls_ended, list()} | release
-                 | {barrier, [remora_barrier:writes()], remora_time:deadline()}.
+-type request() :: {#letter{}, remora_entity_outbox:mode()} | {calls_ended, list()} | release.
 
 -record(channel, {
     near :: pid(),
@@ -36,8 +32,6 @@
     %% A singleton beyond its node's limit of routes has no inbox, so its callers use its pid.
     target = no_inbox :: {Far :: pid(), Inbox :: pid()} | no_inbox,
     helper = none :: pid() | none,
-    %% After a failover, a whole crowd of callers has waited for the wrong node. One wait serves all.
-    awaited = #{} :: remora_barrier:awaited(),
     backlog = queue:new() :: queue:queue(request())
 }).
 -opaque channel() :: #channel{}.
@@ -96,12 +90,8 @@ handle({?MODULE, Near, Event}, #channel{near = Near} = Channel) ->
     {[Event], note_heard(Channel)};
 handle({'DOWN', _, process, Near, _}, #channel{near = Near} = Channel) ->
     {[{broken, unsent(Channel)}], Channel};
-handle({'DOWN', _, process, Helper, Reason}, #channel{helper = Helper, awaited = Before} = Channel) ->
-    Awaited = case Reason of
-                  {awaited, More} -> maps:merge(Before, More);
-                  _ -> Before
-              end,
-    {[], send_backlog(Channel#channel{helper = none, awaited = Awaited})};
+handle({'DOWN', _, process, Helper, _}, #channel{helper = Helper} = Channel) ->
+    {[], send_backlog(Channel#channel{helper = none})};
 handle(_Outdated, Channel) ->
     {[], Channel}.
 
@@ -112,14 +102,6 @@ send_backlog(#channel{helper = Helper, backlog = Backlog} = Channel) ->
     end.
 
 -spec send(request(), channel()) -> channel().
-send({barrier, Writes, Deadline}, #channel{helper = none, node = Node, awaited = Awaited} = Channel) ->
-    case [Due || Due <- Writes, remora_barrier:is_due(Due, Node, Awaited)] of
-        [] ->
-            Channel;
-        Unseen ->
-            {Helper, _} = spawn_monitor(?MODULE, await_writes, [Unseen, Node, Deadline]),
-            Channel#channel{helper = Helper}
-    end;
 send(Request, #channel{helper = none, target = Target, near = Near} = Channel) ->
     case encode(Request, Target) of
         {message, Message} ->
@@ -132,10 +114,6 @@ send(Request, #channel{helper = none, target = Target, near = Near} = Channel) -
     end;
 send(Request, #channel{backlog = Backlog} = Channel) ->
     Channel#channel{backlog = queue:in(Request, Backlog)}.
-
--spec await_writes([remora_barrier:writes()], node(), remora_time:deadline()) -> no_return().
-await_writes(Writes, Node, Deadline) ->
-    exit({awaited, remora_barrier:await_for(Writes, Node, remora_time:left(Deadline))}).
 
 write(Inbox, Message, Channel) ->
     case erlang:send(Inbox, Message, [nosuspend, noconnect]) of

@@ -38,8 +38,8 @@
 
 -spec send(id(), Key :: term(), Message :: term()) -> ok | {error, remora_entity_error:error()}.
 send(Id, Key, Message) ->
-    Target = {key, Key},
-    request(Id, Target, fun(_) -> message(Message) end, send, ticket(Id, Target, self(), infinity)).
+    Ticket = ticket(self(), remora_barrier:writes()),
+    request(Id, {key, Key}, fun(_) -> message(Message) end, send, Ticket).
 
 %% @doc The message has the alias in it. The answer to it is that of `gen:reply/2' or of
 %% {@link remora_reply}.
@@ -64,7 +64,7 @@ call_server(Id, Key, Request, Timeout) ->
 %% writes cannot make it fail.
 -spec expect(id(), Key :: term(), Caller :: pid()) -> ticket().
 expect(Id, Key, Caller) ->
-    {LetterId, _, _} = Ticket = ticket(Id, {key, Key}, Caller, infinity),
+    {LetterId, _, _} = Ticket = call_ticket(Id, {key, Key}, Caller, infinity),
     tell_sender(Id, Key, {expect, LetterId, Caller}),
     Ticket.
 
@@ -77,11 +77,12 @@ tell_sender(Id, Key, Message) ->
         error -> ok
     end.
 
-%% The caller waits until the key's owner has its writes, so that no other letter has to. The writes
-%% go with the letter, in case it reaches another owner.
-ticket(Id, Target, Caller, Timeout) ->
-    Writes = await_owner(remora_barrier:writes(), Id, Target, Timeout),
-    {erlang:unique_integer([monotonic]), Caller, Writes}.
+ticket(Caller, Writes) -> {erlang:unique_integer([monotonic]), Caller, Writes}.
+
+%% The caller of a call waits anyway, so it awaits its writes itself, and holds up no other letter.
+%% The writes go with the letter, in case it reaches another owner.
+call_ticket(Id, Target, Caller, Timeout) ->
+    ticket(Caller, await_owner(remora_barrier:writes(), Id, Target, Timeout)).
 
 await_owner(none, _Id, _Target, _Timeout) ->
     none;
@@ -139,7 +140,7 @@ message(Message) ->
 
 request(Id, Target, MakeBody, Timeout) ->
     Mode = {call, remora_time:deadline(Timeout)},
-    request(Id, Target, MakeBody, Mode, ticket(Id, Target, self(), Timeout)).
+    request(Id, Target, MakeBody, Mode, call_ticket(Id, Target, self(), Timeout)).
 
 request(Id, {_, Key} = Target, MakeBody, Mode, {LetterId, Caller, Writes}) ->
     case find_sender(remora_entity_kind:find(Id), Target) of
@@ -261,10 +262,12 @@ wait_time(#request{mode = {call, Deadline}}) -> remora_time:left(Deadline).
 is_over(#request{mode = {call, unknown}}) -> process_info(self(), monitored_by) =:= {monitored_by, []};
 is_over(Request) -> wait_time(Request) =:= 0.
 
+%% Only the time in which the shard's letters could have left counts as congestion.
 submit_again(Alias, Full, Request) ->
-    timer:sleep(case Full of shard_is_full -> 1; key_is_full -> ?FULL_QUEUE_MS end),
+    timer:sleep(case Full of key_is_full -> ?FULL_QUEUE_MS; _ -> 1 end),
     case is_over(Request) orelse (Full =:= shard_is_full andalso age(Request) >= ?CONGESTED_MS) of
         true -> finish(Alias, {error, {not_delivered, buffer_full}}, Request);
+        false when Full =:= shard_is_held -> submit(Alias, Request#request{began_at = now_ms()});
         false -> submit(Alias, Request)
     end.
 

@@ -13,6 +13,8 @@
 %%% so while the last owner shows signs of life, because its `closed' may be behind other data.
 %%% Replies bypass the channel, so the owner is told when a call has ended: for a quick call, in
 %%% the answer to the batch that acknowledges it.
+%%%
+%%% While the channel is open, the letters that wait are those that {@link remora_entity_hold} holds.
 %%% @private
 -module(remora_entity_outbox).
 
@@ -32,16 +34,17 @@
 -type event() :: {submit, #letter{}, mode(), Caller :: pid(), Alias :: reference(),
                   remora_barrier:writes() | none}
                | {answered | abandoned, id()} | {cancel, id(), Alias :: reference()}
-               | {owner, owner()} | seal
+               | {owner, owner()} | seal | remora_entity_hold:event()
                | opened | {acks, [{id(), outcome()}]} | closed | {broken, Unsent :: [id()]} | timeout.
 -type effect() :: {connect, {node(), Token :: integer()}} | disconnect
                 | check_owner % It is answered by `broken' if the last owner has fallen silent.
                 | {transmit, {#letter{}, mode()} | {calls_ended, [{term(), id()}]} | release}
-                %% The letters after this one wait until the owner has their callers' writes.
-                | {transmit, {barrier, [remora_barrier:writes(), ...], remora_time:deadline()}}
+                | {await, node(), remora_barrier:writes()}
+                | {remind, Ms :: non_neg_integer(), remora_entity_hold:event()}
                 | {set_timer, Ms :: pos_integer()} % It replaces the last one.
                 | {watch, id(), Caller :: pid()}   % The caller's exit gives `abandoned'.
-                | {tell, Alias :: reference(), outcome() | accepted | shard_is_full | key_is_full}
+                | {tell, Alias :: reference(),
+                   outcome() | accepted | shard_is_full | shard_is_held | key_is_full}
                 %% These were sends, whose senders no longer listen.
                 | {dropped, Keys :: [term(), ...], outcome()}.
 
@@ -65,6 +68,7 @@
     is_sealed = false :: boolean(),
     channel = idle :: idle | connecting | open | {paused, owner()} | overdue | backoff,
     backoff = ?BACKOFF_MS :: pos_integer(),
+    hold = remora_entity_hold:new(node()) :: remora_entity_hold:hold(),
     waiting = #{} :: #{id() => #item{}},
     sent = #{} :: #{id() => #item{}}
 }).
@@ -90,8 +94,10 @@ handle({submit, Letter, Mode, Caller, Alias, Writes}, Now, #outbox{channel = Cha
         {Place, Buffer} ->
             Item = #item{letter = Letter, mode = Mode, caller = Caller, alias = Alias,
                          writes = Writes, place = Place},
-            submit(Item, [{tell, Alias, accepted} || Mode =:= send], Box#outbox{buffer = Buffer});
+            submit(Item, [{tell, Alias, accepted} || Mode =:= send], Now, Box#outbox{buffer = Buffer});
         key_is_full -> {[{tell, Alias, key_is_full}], Box};
+        shard_is_full when Channel =:= open, map_size(Box#outbox.waiting) > 0 ->
+            {[{tell, Alias, shard_is_held}], Box};
         shard_is_full when Channel =:= open; Channel =:= connecting ->
             {[{tell, Alias, shard_is_full}], Box};
         _ -> {[{tell, Alias, {not_delivered, buffer_full}}], Box}
@@ -107,10 +113,20 @@ handle({cancel, Id, Alias}, _Now, #outbox{waiting = Waiting, owner = Owner} = Be
     {Effects ++ [{tell, Alias, Outcome}], Box};
 handle(seal, _Now, #outbox{sent = Sent} = Box) ->
     {[{transmit, release} || map_size(Sent) > 0], Box#outbox{is_sealed = true}};
+handle({owner, Owner}, Now, #outbox{channel = {paused, Owner}} = Box) ->
+    open(Now, Box#outbox{owner = Owner});
 handle({owner, Owner}, _Now, Box) ->
     change_owner(Owner, Box);
-handle(opened, _Now, #outbox{channel = connecting} = Box) ->
-    open(Box);
+handle(opened, Now, #outbox{channel = connecting} = Box) ->
+    open(Now, Box);
+handle({held_too_long, Id, _, _}, _Now, Box) when not is_map_key(Id, Box#outbox.waiting) ->
+    {[], Box};
+handle(Event, _Now, #outbox{channel = Channel} = Box)
+  when element(1, Event) =:= awaited; element(1, Event) =:= held_too_long ->
+    case Channel of
+        open -> leave(remora_entity_hold:handle(Event, Box#outbox.hold), Box);
+        _ -> {[], Box}
+    end;
 handle({acks, Acks}, Now, Before) ->
     {Results, Box} = lists:mapfoldl(fun(Ack, Acc) -> acknowledged(Ack, Now, Acc) end, Before, Acks),
     {report_ends([Item || {ended, Item} <- Results])
@@ -139,8 +155,6 @@ handle(timeout, _Now, Box) ->
 
 change_owner(Owner, #outbox{owner = Owner} = Box) ->
     {[], Box};
-change_owner(Owner, #outbox{channel = {paused, Owner}} = Box) ->
-    open(Box#outbox{owner = Owner});
 change_owner(Owner, #outbox{channel = overdue} = Box) ->
     proceed([], Box#outbox{owner = Owner});
 change_owner(none, #outbox{sent = Sent, owner = Last} = Box) when map_size(Sent) > 0 ->
@@ -150,10 +164,11 @@ change_owner(Owner, #outbox{sent = Sent} = Box) when map_size(Sent) > 0 ->
 change_owner(Owner, Box) ->
     proceed([disconnect], Box#outbox{owner = Owner, channel = idle, backoff = ?BACKOFF_MS}).
 
-open(#outbox{waiting = Waiting, sent = Sent, is_sealed = IsSealed} = Box) ->
-    Items = [Item || {_, Item} <- lists:keysort(1, maps:to_list(Waiting))],
-    {barrier(Items) ++ lists:map(fun transmit/1, Items) ++ [{transmit, release} || IsSealed],
-     Box#outbox{channel = open, waiting = #{}, sent = maps:merge(Sent, Waiting)}}.
+open(Now, #outbox{owner = {Node, _}, waiting = Waiting, is_sealed = IsSealed} = Before) ->
+    Open = Before#outbox{channel = open, waiting = #{}, hold = remora_entity_hold:new(Node)},
+    {Effects, Box} = lists:mapfoldl(fun({_, Item}, Acc) -> submit(Item, [], Now, Acc) end, Open,
+                                    lists:keysort(1, maps:to_list(Waiting))),
+    {lists:append(Effects) ++ [{transmit, release} || IsSealed], Box}.
 
 proceed(Effects, #outbox{owner = {failed, Why}, waiting = Waiting} = Before) ->
     {Failures, Box} = fail(Waiting, {not_delivered, Why}, Before),
@@ -166,24 +181,29 @@ proceed(Effects, Box) ->
 
 %% ---- Letters -----------------------------------------------------------------------------------
 
-submit(#item{letter = #letter{id = Id}} = Item, Effects, #outbox{channel = open, sent = Sent} = Box) ->
-    {barrier([Item]) ++ [transmit(Item) | Effects], Box#outbox{sent = Sent#{Id => Item}}};
-submit(#item{letter = #letter{id = Id}} = Item, Effects, #outbox{waiting = Waiting} = Box) ->
+submit(#item{letter = Letter, mode = Mode} = Item, Effects, Now, #outbox{channel = open} = Box) ->
+    #item{caller = Caller, writes = Writes} = Item,
+    case remora_entity_hold:add(Letter, Mode, Caller, Writes, Now, Box#outbox.hold) of
+        pass -> {[transmit(Item) | Effects], note_sent(Item, Box)};
+        {Waits, Hold} -> keep(Item, Waits ++ Effects, Box#outbox{hold = Hold})
+    end;
+submit(Item, Effects, _Now, Box) ->
+    keep(Item, Effects, Box).
+
+keep(#item{letter = #letter{id = Id}} = Item, Effects, #outbox{waiting = Waiting} = Box) ->
     proceed(Effects ++ watch([Item]), Box#outbox{waiting = Waiting#{Id => Item}}).
+
+%% A call may have ended while it was held.
+leave({Effects, Hold}, #outbox{waiting = Waiting, is_sealed = IsSealed} = Box) ->
+    Items = [Item || {leave, Id} <- Effects, #{Id := Item} <- [Waiting]],
+    {lists:map(fun transmit/1, Items) ++ [{transmit, release} || IsSealed, Items =/= []]
+         ++ [Wait || {await, _, _} = Wait <- Effects],
+     lists:foldl(fun note_sent/2, Box#outbox{hold = Hold}, Items)}.
 
 transmit(#item{letter = Letter, mode = Mode}) -> {transmit, {Letter, Mode}}.
 
-%% One wait serves all of these letters, so the call that has the least time left limits it.
-barrier([#item{writes = none}]) ->
-    [];
-barrier(Items) ->
-    case [Writes || #item{writes = Writes} <- Items, Writes =/= none] of
-        [] ->
-            [];
-        All ->
-            Deadlines = [At || #item{mode = {call, At}} <- Items, is_integer(At)],
-            [{transmit, {barrier, All, lists:min([infinity | Deadlines])}}]
-    end.
+note_sent(#item{letter = #letter{id = Id}} = Item, #outbox{waiting = Waiting, sent = Sent} = Box) ->
+    Box#outbox{waiting = maps:remove(Id, Waiting), sent = Sent#{Id => Item}}.
 
 %% Only a call that takes a while is worth a monitor.
 watch(Items) ->

@@ -90,10 +90,17 @@ handle_info({{caller, Id}, _, process, _, _}, State) -> handle_cast({abandoned, 
 handle_info({expired, Row, Value}, #state{kind = Kind} = State) ->
     remora_entity_kind:delete(Row, Value, Kind),
     {noreply, State};
-handle_info(_Outdated, #state{channel = none} = State) -> {noreply, State};
-handle_info(Message, #state{channel = Before} = State) ->
+handle_info({reminder, Event}, State) -> {noreply, step(Event, State)};
+handle_info(Message, State) ->
+    case remora_barrier_server:answer(Message) of
+        other -> {noreply, from_channel(Message, State)};
+        Awaited -> {noreply, step(Awaited, State)}
+    end.
+
+from_channel(_Outdated, #state{channel = none} = State) -> State;
+from_channel(Message, #state{channel = Before} = State) ->
     {Events, Channel} = remora_entity_channel:handle(Message, Before),
-    {noreply, lists:foldl(fun step/2, State#state{channel = Channel}, Events)}.
+    lists:foldl(fun step/2, State#state{channel = Channel}, Events).
 
 step(Event, #state{outbox = Before} = State) ->
     {Effects, Outbox} = remora_entity_outbox:handle(Event, erlang:monotonic_time(millisecond), Before),
@@ -115,6 +122,12 @@ perform(disconnect, #state{channel = Channel} = State) ->
     Channel =/= none andalso remora_entity_channel:close(Channel),
     State#state{channel = none};
 perform({set_timer, Ms}, State) -> State#state{timer = erlang:start_timer(Ms, self(), ?MODULE)};
+perform({await, Node, Writes}, State) ->
+    ok = remora_barrier_server:request(Node, Writes),
+    State;
+perform({remind, Ms, Event}, State) ->
+    _ = erlang:send_after(Ms, self(), {reminder, Event}),
+    State;
 perform({watch, Id, _Caller}, #state{monitors = Monitors} = State) when is_map_key(Id, Monitors) ->
     State;
 perform({watch, Id, Caller}, #state{monitors = Monitors} = State) ->

@@ -25,6 +25,6 @@ init({Restarts, Seconds}) ->
     Broadcasts = #{id => remora_broadcast_server,
                    start => {remora_broadcast_server, start_link, []}, modules => [remora_linger]},
     Others = [remora_runner, remora_subscribers, remora_store, remora_member_poll,
-              remora_kept_poll],
+              remora_kept_poll, remora_barrier_server],
     {ok, {#{strategy => one_for_one, intensity => Restarts, period => Seconds},
           [Broadcasts | [#{id => Module, start => {Module, start_link, []}} || Module <- Others]]}}.

@@ -32,7 +32,7 @@
 -type progress() :: tables | name_events.
 %% The scopes that a process has written lately, when it last did, and the nodes that it has waited
 %% for since.
--type unseen() :: {ordsets:ordset(remora_local_entries:scope()), AtMs :: integer(), Seen :: [node()]}.
+-type unseen() :: {ordsets:ordset(remora_local_entries:scope()), AtUs :: integer(), Seen :: [node()]}.
 -export_type([answer/0, version/0, progress/0, unseen/0]).
 
 %% A write of write_all/3 is answered by its number in the part.
@@ -168,7 +168,7 @@ note_unseen(Scope) ->
                   {Scopes, _, _} -> Scopes;
                   none -> []
               end,
-    set_unseen_writes({ordsets:add_element(Scope, Earlier), erlang:monotonic_time(millisecond), []}).
+    set_unseen_writes({ordsets:add_element(Scope, Earlier), erlang:monotonic_time(microsecond), []}).
 
 %% @doc The caller's writes that other nodes may not have yet.
 -spec unseen_writes() -> unseen() | none.
@@ -177,7 +177,7 @@ unseen_writes() ->
         undefined ->
             none;
         {_, At, _} = Unseen ->
-            case remora_time:left(At + ?UNSEEN_MS) of
+            case remora_time:left(At div 1_000 + ?UNSEEN_MS) of
                 0 -> _ = erase(?UNSEEN), none;
                 _ -> Unseen
             end
