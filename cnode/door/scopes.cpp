@@ -16,6 +16,8 @@
 //   {scopes, list}                           {ok, [Scope]}
 //   {scopes, {status, Scope}}                {ok, #{..}}
 //   {scopes, {synced, Scope}}                {ok, [Node]}: the nodes whose entries are all here
+//   {scopes, {position, Scope}}              {ok, {Incarnation, Seq, Settled}}: how far this companion's log is
+//   {scopes, {position, Scope, Companion}}   the same of that one's log here | not_found: its entries are not all here
 //   {scopes, {find, Scope, Key}}             {ok, Pid, Metadata} | not_found
 //   {scopes, {members, Scope, Group}}        {ok, [{Pid, Metadata}]}
 //   {scopes, {keys, Scope, From, Max}}       {ok, [{name | member, Key, Pid, Metadata}], Next | done}: a part of what is there, Max at most
@@ -178,6 +180,10 @@ etf::term status_of(scope::core const& c) {
   return b.take();
 }
 
+etf::term position_of(std::optional<scope::core::progress> const& log) {
+  return log ? make(tup(am("ok"), tup(log->incarnation, log->seq, log->settled))) : make(am("not_found"));
+}
+
 etf::term members_of(scope::core const& c, etf::view group) {
   std::vector<std::pair<etf::pid, etf::view>> all;
   c.each_member(group, [&](auto const& m) { all.emplace_back(m.who, m.metadata); });
@@ -211,6 +217,9 @@ answer look(scope::core const& c, std::string_view what, etf::view request) {
   auto const four = request.tuple<4>();
   if (what == "status" && request.arity() == 2U) return status_of(c);
   if (what == "synced" && request.arity() == 2U) return make(tup(am("ok"), c.synced()));
+  if (what == "position" && request.arity() == 2U) return position_of(c.log_here());
+  if (auto const node = what == "position" && three ? (*three)[2].atom_text() : std::nullopt)
+    return position_of(c.follows(etf::atom::recent(*node)));
   if (what == "members" && three) return members_of(c, (*three)[2]);
   if (what == "find" && three) {
     auto const found = c.find((*three)[2]);

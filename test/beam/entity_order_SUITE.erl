@@ -113,7 +113,12 @@ writes(Owner) ->
                       {ok, nil} = remora_groups_ffi:join_door(<<"pg">>, Key, subject, self(), Forward),
                       fun() -> remora_groups:members(Key) =/= {ok, []} end
                   end,
-    [{leave, Leave}, {join_subject, JoinSubject} | [{Mode, Register(Mode)} || Mode <- [eventual, fenced]]].
+    Both = fun(Key) ->
+               Checks = [(join(Api))(Key) || Api <- [scope, groups]],
+               fun() -> lists:all(fun(HasWrite) -> HasWrite() end, Checks) end
+           end,
+    [{leave, Leave}, {join_subject, JoinSubject}, {both, Both}
+     | [{Mode, Register(Mode)} || Mode <- [eventual, arbitrated, fenced]]].
 
 an_entity_is_a_sender_too(Config) ->
     on_sender(Config, fun(Owner) ->

@@ -16,7 +16,7 @@ all() -> [{group, old}, {group, new}].
 
 groups() ->
     WithThird = [entities_move_without_loss, entities_survive_a_kill, gleam_singleton_moves],
-    [{old, [], [names_are_shared, broadcasts_arrive, entities_answer_callers,
+    [{old, [], [names_are_shared, calls_follow_joins, broadcasts_arrive, entities_answer_callers,
                 singleton_hands_over | WithThird]},
      {new, [], WithThird}].
 
@@ -47,12 +47,14 @@ end_per_testcase(_, Config) -> remora_ct:stop_group(Config).
 
 start_vm(old, Config) ->
     Tree = proplists:get_value(old_tree, Config),
-    Options = #{modules => [?MODULE, shimnode, entity_app], otp_args => ["-pa", Tree ++ "/ebin"]},
+    Options = #{modules => [?MODULE, shimnode, entity_app, entity_order_SUITE],
+                otp_args => ["-pa", Tree ++ "/ebin"]},
     Vm = start_vm("old", Tree ++ "/priv/remora", Options, Config),
     ?assertEqual(Tree ++ "/ebin/remora_entity.beam", rcall(Vm, code, which, [remora_entity])),
     Vm;
 start_vm(new, Config) ->
-    start_vm("new", remora_ct:remora_program(), shim_ct:peer_opts(?MODULE, [entity_app]), Config).
+    start_vm("new", remora_ct:remora_program(),
+             shim_ct:peer_opts(?MODULE, [entity_app, entity_order_SUITE]), Config).
 
 start_vm(Name, Program, Options, Config) ->
     Named = Options#{name => remora_ct:unique(Name)},
@@ -73,6 +75,16 @@ names_are_shared(Config) ->
         await(fun() -> rcall(Reader, remora_registry, whereis, [Key]) =:= {ok, Pid} end),
         await(fun() -> rcall(Reader, remora_groups, members, [Key]) =:= {ok, [Pid]} end),
         await(fun() -> rcall(Reader, remora_scope, lookup, [scope, Key]) =:= {ok, Pid, meta} end)
+    end).
+
+calls_follow_joins(Config) ->
+    [ok = rcall(Vm, remora_scope, start, [chat]) || Vm <- remora_ct:peers(Config)],
+    both_ways(Config, fun(Writer, #{node := Reader}) ->
+        await(fun() -> rcall(Writer, net_adm, ping, [Reader]) =:= pong end),
+        ?assert(run(Writer, fun() ->
+            Call = fun({run, Fun}) -> remora_rpc:call(Reader, erlang, apply, [Fun, []]) end,
+            entity_order_SUITE:follows(Reader, entity_order_SUITE:join(scope), Call)
+        end))
     end).
 
 broadcasts_arrive(Config) ->

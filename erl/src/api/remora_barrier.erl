@@ -1,20 +1,22 @@
 %%% @doc Makes a call, a message or a subscription follow the caller's earlier joins, leaves and scope writes.
 %%%
 %%% Those travel through two companions, so a direct message is faster. The first time that a process addresses a node
-%%% after a write, it therefore waits until that node's tables have the write. This takes about three round trips, and
+%%% after a write, it therefore waits until that node's tables have the write. This takes a few round trips, and
 %%% is given up after a second, because a companion that hangs must not stop messages between VMs.
 %%% @private
 -module(remora_barrier).
 
 -export([await/2, await_copy/1]).
 -export([writes/0, merge/2, is_due/3, cover/1, await_for/2, limit/1, inherit/1]).
-%% Other VMs call this.
--export([catch_up/3]).
+%% Other VMs call these.
+-export([catch_up/3, reach/4]).
 -export_type([writes/0, awaited/0]).
 
 -type writes() :: remora_store:unseen().
 %% A wait covers the earlier writes of all processes to these scopes.
 -type awaited() :: #{remora_local_entries:scope() => BeganAtUs :: integer()}.
+%% How far a companion's log of a native scope is.
+-type position() :: {Incarnation :: pos_integer(), Seq :: integer(), Settled :: integer()}.
 
 -define(WAIT_MS, 1_000).
 -define(POLL_MS, 20). % Thousands of callers may wait for a companion that is busy catching up.
@@ -94,11 +96,37 @@ await_copy(Of) -> (remora_mode:current()):await_copy(Of, ?WAIT_MS).
 %% A node without remora answers `undef'; its `pg' gets a join as directly as from OTP.
 await(Nodes, Scopes, Ms) ->
     Deadline = remora_time:deadline(Ms),
-    Companion = send_writes(Scopes, Deadline),
-    Written = [Scope || {pg_scope, Scope} <- Scopes] ++ still_running(Scopes),
-    Arguments = [Companion, Written, remora_time:left(Deadline)],
-    _ = remora_erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)),
-    ok.
+    PgScopes = [Scope || {pg_scope, Scope} <- Scopes],
+    Native = still_running(Scopes),
+    case await_positions(Nodes, PgScopes, Native, Deadline) of
+        [] -> ok;
+        Rest ->
+            Companion = send_writes(Scopes, Deadline),
+            _ = ask(Rest, catch_up, [Companion, PgScopes ++ Native], Deadline),
+            ok
+    end.
+
+%% Returns the nodes that this does not serve: those of release 0.8.0, or all if a position is
+%% unknown, as during a restart of the companion.
+await_positions(Nodes, _PgScopes, [], _Deadline) ->
+    Nodes;
+await_positions(Nodes, PgScopes, Native, Deadline) ->
+    Positions = [{Name, Position} || {scope, Name} <- Native,
+                                     {ok, {ok, Position}} <- [own_position(Name, Deadline)]],
+    case length(Positions) =:= length(Native) of
+        true ->
+            Answers = ask(Nodes, reach, [remora_state:companion(), PgScopes, Positions], Deadline),
+            [Node || {Node, {error, {undef, _}}} <- lists:zip(Nodes, Answers)];
+        false ->
+            Nodes
+    end.
+
+own_position(Scope, Deadline) ->
+    remora_store:write({ask, remora_door:native_position(Scope)}, remora_time:left(Deadline)).
+
+ask(Nodes, Function, Arguments, Deadline) ->
+    Ms = remora_time:left(Deadline),
+    remora_erpc:multicall(Nodes, ?MODULE, Function, Arguments ++ [Ms], Ms).
 
 %% No node follows a native scope that this VM has stopped.
 -spec still_running([remora_local_entries:scope()]) -> [{scope, atom()}].
@@ -119,6 +147,33 @@ send_writes(Scopes, Deadline) ->
             remora_state:companion()
     end.
 
+%% @doc Returns when this VM can read that companion's logs up to these positions, and its joins in
+%% the scopes of `pg'. Other nodes call this, so its arguments cannot change.
+-spec reach(node() | undefined, PgScopes :: [atom()], [{atom(), position()}], timeout()) -> ok.
+reach(Companion, PgScopes, Positions, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    _ = PgScopes =/= [] andalso catch_up(Companion, PgScopes, Timeout),
+    IsBehind = fun({Scope, Position}) -> is_behind(Scope, Companion, Position, Deadline) end,
+    poll_while(fun() -> lists:any(IsBehind, Positions) end, ?GATHER_MS, Deadline).
+
+is_behind(Scope, Companion, {Incarnation, Seq, Settled}, Deadline) ->
+    Request = remora_door:native_position(Scope, Companion),
+    case remora_write:ask(Request, remora_time:left(Deadline)) of
+        {ok, {ok, {Incarnation, Has, HasSettled}}} -> Has < Seq orelse HasSettled < Settled;
+        {ok, {ok, _OfAnotherIncarnation}} -> true;
+        {ok, not_found} -> true;
+        _NoScopeOrNoCompanion -> false
+    end.
+
+poll_while(Condition, Pause, Deadline) ->
+    case Condition() andalso remora_time:left(Deadline) > Pause of
+        true ->
+            timer:sleep(Pause),
+            poll_while(Condition, min(2 * Pause, ?POLL_MS), Deadline);
+        false ->
+            ok
+    end.
+
 %% @doc Returns when this VM can read what the caller's node has sent so far. Other nodes call
 %% this, so its arguments cannot change.
 -spec catch_up(Companion :: node() | undefined, [PgScope :: atom() | {scope, atom()}], timeout()) -> ok.
@@ -133,14 +188,8 @@ catch_up(Companion, Scopes, Timeout) ->
 
 await_scope({scope, _}, undefined, _Deadline) ->
     ok;
-await_scope({scope, Name} = Scope, Companion, Deadline) ->
-    case {lacks_log(Name, Companion, Deadline), remora_time:left(Deadline)} of
-        {true, Left} when Left > ?POLL_MS ->
-            timer:sleep(?POLL_MS),
-            await_scope(Scope, Companion, Deadline);
-        _ ->
-            ok
-    end;
+await_scope({scope, Name}, Companion, Deadline) ->
+    poll_while(fun() -> lacks_log(Name, Companion, Deadline) end, ?POLL_MS, Deadline);
 await_scope(PgScope, _Companion, _Deadline) ->
     remora_pg:await_scope(PgScope).
 

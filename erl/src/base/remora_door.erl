@@ -19,6 +19,7 @@
 -export([call_once/1, try_call/2, try_ask/2, receive_any/3, again/2, within/1, deferred/0]).
 -export([hello/0, entries/1, parts/2, check_claims/2, hold_joins/1, global_outsiders/0, vm_joins/2, expel/1]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
+-export([native_position/1, native_position/2]).
 -export([drain/1, undrain/0, log/3]).
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
@@ -324,6 +325,12 @@ stop_native(Scope) -> {scopes, {stop, Scope}}.
 
 -spec native_synced(atom()) -> request().
 native_synced(Scope) -> {scopes, {synced, Scope}}.
+
+-spec native_position(atom()) -> request().
+native_position(Scope) -> {scopes, {position, Scope}}.
+
+-spec native_position(atom(), Companion :: node()) -> request().
+native_position(Scope, Companion) -> {scopes, {position, Scope, Companion}}.
 
 -spec drain(Ms :: non_neg_integer()) -> request().
 drain(Ms) -> {drain, Ms}.

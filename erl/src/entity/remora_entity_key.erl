@@ -600,7 +600,10 @@ wake_at(At, Now, Key) -> {[{set_timer, At - Now}], Key#key{timer_at = At}}.
 
 %% @doc Gives what handle/3 and then advance/3 with an open gate would give, for the three events of
 %% a call to a process that has no other work. The key stays running, without a queue or a loan.
+%% After `posted' it leaves advance/3 to the confirmation, which is answered at once.
 -spec shortcut(event(), NowMs :: integer(), key()) -> {[effect()], key()} | none.
+shortcut({posted, _, _} = Event, Now, Key) ->
+    handle(Event, Now, Key);
 shortcut(Event, Now, #key{state = running, stop = none, was_used = true, queue = Queue} = Key) ->
     case remora_entity_queue:is_at_rest(Queue) of
         true -> bypass_queue(Event, Now, Key);
@@ -709,6 +712,7 @@ refuse(Entries, Why) ->
     [{ack, Ref, {not_delivered, Why}} || #entry{ref = Ref} <- Entries]
         ++ report_kept({not_delivered, Why}, Entries).
 
+prepend([], Result) -> Result;
 prepend(First, {Effects, Key}) -> {First ++ Effects, Key}.
 
 then({Effects, Key}, Step) -> prepend(Effects, Step(Key)).

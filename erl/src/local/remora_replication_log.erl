@@ -32,7 +32,7 @@
 
 -record(request, {
     from :: term() | nobody,
-    write :: remora_local_entries:write() | flush | ready,
+    write :: remora_local_entries:write() | flush | ready | {ask, remora_door:request()},
     deadline :: remora_time:deadline(),
     %% It was sent on an earlier connection, so it may have been carried out.
     is_repeated = false :: boolean(),
@@ -40,7 +40,9 @@
     stamp = none :: non_neg_integer() | none
 }).
 
--type write() :: remora_local_entries:write() | remora_name_writes:write() | flush | ready.
+-type write() :: remora_local_entries:write() | remora_name_writes:write() | flush | ready
+               %% This small read goes to the companion together with the writes before it.
+               | {ask, remora_door:request()}.
 -type event() :: {write, {From :: term(), write(), remora_time:deadline()}}
                | {resume, #request{}}
                | {timed_out, write()}
@@ -288,6 +290,9 @@ write(#request{write = flush} = Request, _Read, #log{link = Link, seq = Seq, ack
         true -> call_unless_full(Request, remora_door:entries([]), Log);
         false -> reply(Request, ok, Log)
     end;
+write(#request{write = {ask, Call}} = Request, _Read, #log{link = up} = Log) ->
+    call_unless_full(Request, Call, Log);
+write(#request{write = {ask, _}} = Request, _Read, Log) -> reply(Request, no_companion, Log);
 write(#request{write = ready} = Request, _Read, #log{link = up} = Log) -> reply(Request, ok, Log);
 write(#request{write = ready} = Request, _Read, Log) -> park(companion, Request, Log);
 write(#request{write = #put{scope = Scope, kind = name, key = Key}} = Request, _Read, #log{claims = Claims} = Log)
@@ -376,6 +381,7 @@ subject(_) -> none.
 answered(withdrawal, _Answer, _Read, Log) -> Log;
 answered({replay, Id}, Answer, Read, Log) -> replay_if_started(Read, replayed(Id, Answer, Read, Log));
 answered(#request{write = flush} = Request, _Answer, _Read, Log) -> reply(Request, ok, Log);
+answered(#request{write = {ask, _}} = Request, Answer, _Read, Log) -> reply(Request, Answer, Log);
 answered(#request{write = #name_write{}} = Request, Answer, Read, Log) ->
     name_answered(Request, Answer, companion, Read, untrack(Request, Log));
 answered(#request{write = Write, stamp = Stamp} = Request, Answer, Read, #log{entries = Entries} = Log) ->
