@@ -12,7 +12,8 @@
 
 cases() ->
     [every_way_follows_a_join, every_write_is_followed, an_entity_is_a_sender_too, a_late_owner_is_awaited,
-     many_newcomers_at_once, only_writers_wait_and_only_for_the_owner, a_hung_owner_holds_up_no_sender,
+     many_newcomers_at_once, a_writer_does_not_sleep,
+     only_writers_wait_and_only_for_the_owner, a_hung_owner_holds_up_no_sender,
      a_hung_companion_fails_no_call, a_hung_companion_fails_no_send,
      a_waiting_entity_keeps_its_queue, writes_for_many_shards_share_their_waits,
      callers_that_missed_a_move_share_a_wait, a_node_that_was_declared_dead_is_awaited].
@@ -190,6 +191,20 @@ lag(Node) ->
 cast(Message) -> entity_app:cast(room, Message).
 
 %% ---- The cost ------------------------------------------------------------------------------------
+
+a_writer_does_not_sleep(Config) ->
+    on_sender(Config, fun(Owner) ->
+        Writer = spawn(fun() -> receive go -> join(), remora_barrier:await([Owner], infinity) end end),
+        Monitor = monitor(process, Writer),
+        1 = erlang:trace_pattern({timer, sleep, 1}, true, []),
+        1 = erlang:trace(Writer, true, [call]),
+        Writer ! go,
+        ?assertEqual(normal, entity_app:result(Monitor)),
+        Delivered = erlang:trace_delivered(Writer),
+        receive {trace_delivered, Writer, Delivered} -> ok end,
+        1 = erlang:trace_pattern({timer, sleep, 1}, false, []),
+        ?assertEqual({messages, []}, process_info(self(), messages))
+    end).
 
 only_writers_wait_and_only_for_the_owner(Config) ->
     while_frozen(peer(3, Config), fun() ->
