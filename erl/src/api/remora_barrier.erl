@@ -50,8 +50,10 @@ behind(Nodes, {_Scopes, _At, Seen}) ->
 
 %% @doc A wait for the result covers both.
 -spec merge(writes(), writes() | none) -> writes().
-merge({Scopes, At, _}, none) -> {Scopes, At, []};
-merge({Scopes, At, _}, {Others, OtherAt, _}) -> {ordsets:union(Scopes, Others), max(At, OtherAt), []}.
+merge({Scopes, At, _}, none) ->
+    {Scopes, At, []};
+merge({Scopes, At, _}, {Others, OtherAt, _}) ->
+    {ordsets:union(Scopes, Others), max(At, OtherAt), []}.
 
 %% @doc Whether these writes need a wait for the node, after those that are done.
 -spec is_due(writes() | none, node(), awaited()) -> boolean().

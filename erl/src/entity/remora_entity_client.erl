@@ -262,7 +262,7 @@ wait_time(#request{mode = {call, Deadline}}) -> remora_time:left(Deadline).
 is_over(#request{mode = {call, unknown}}) -> process_info(self(), monitored_by) =:= {monitored_by, []};
 is_over(Request) -> wait_time(Request) =:= 0.
 
-%% Only the time in which the shard's letters could have left counts as congestion.
+%% The time in which the shard's letters are held does not count as congestion.
 submit_again(Alias, Full, Request) ->
     timer:sleep(case Full of key_is_full -> ?FULL_QUEUE_MS; _ -> 1 end),
     case is_over(Request) orelse (Full =:= shard_is_full andalso age(Request) >= ?CONGESTED_MS) of

@@ -14,7 +14,7 @@
 %%% Replies bypass the channel, so the owner is told when a call has ended: for a quick call, in
 %%% the answer to the batch that acknowledges it.
 %%%
-%%% While the channel is open, the letters that wait are those that {@link remora_entity_hold} holds.
+%%% While the channel is open, letters wait only in {@link remora_entity_hold}.
 %%% @private
 -module(remora_entity_outbox).
 
@@ -94,7 +94,8 @@ handle({submit, Letter, Mode, Caller, Alias, Writes}, Now, #outbox{channel = Cha
         {Place, Buffer} ->
             Item = #item{letter = Letter, mode = Mode, caller = Caller, alias = Alias,
                          writes = Writes, place = Place},
-            submit(Item, [{tell, Alias, accepted} || Mode =:= send], Now, Box#outbox{buffer = Buffer});
+            Effects = [{tell, Alias, accepted} || Mode =:= send],
+            submit(Item, Effects, Now, Box#outbox{buffer = Buffer});
         key_is_full -> {[{tell, Alias, key_is_full}], Box};
         shard_is_full when Channel =:= open, map_size(Box#outbox.waiting) > 0 ->
             {[{tell, Alias, shard_is_held}], Box};
