@@ -309,8 +309,9 @@ pub fn typed_call(
 /// use `call` when you need to know. While the key's queue is full, this waits
 /// for as long as the actor makes progress.
 ///
-/// The actor sees the sender's earlier joins, leaves and scope writes. The first
-/// message after one waits for the actor's node, for at most a second.
+/// The actor sees the sender's earlier joins, leaves and scope writes. The
+/// message waits for that on this node, for at most a second, and the sender
+/// goes on.
 pub fn send(
   entities: Entities(message),
   key: String,

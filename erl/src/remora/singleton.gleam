@@ -356,8 +356,9 @@ pub fn call(
 /// Sends to that actor. This node keeps up to 10,000 messages while it runs
 /// nowhere, and they arrive in order.
 ///
-/// The actor sees the sender's earlier joins, leaves and scope writes. The first
-/// message after one waits for the actor's node, for at most a second.
+/// The actor sees the sender's earlier joins, leaves and scope writes. The
+/// message waits for that on this node, for at most a second, and the sender
+/// goes on.
 pub fn send(
   address: Address(message),
   message: message,
