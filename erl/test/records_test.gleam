@@ -108,6 +108,21 @@ pub fn a_function_gets_only_what_was_read_test() {
     refusal(codec.map(codec.int, positive, evaluate), "one")
 }
 
+pub fn a_decoder_that_fails_keeps_the_fields_that_it_has_read_test() {
+  let positive = fn(number) {
+    assert number > 0
+    Number(number)
+  }
+  let number = codec.map(codec.int, positive, evaluate)
+  let nested = codec.pair(codec.pair(codec.bool, number), number)
+  let checked = {
+    use value <- decode.map(codec.decoder(nested))
+    assert value == #(#(False, Number(1)), Number(2))
+  }
+  let assert Error([decode.DecodeError("Bool", "Int", ["0", "0"])]) =
+    decode.run(tests.term(#(#(0, 1), 2)), checked)
+}
+
 pub type Sum {
   Add(left: Sum, right: Sum)
   Number(Int)

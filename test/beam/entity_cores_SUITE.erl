@@ -6,6 +6,7 @@
 
 all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_is_noticed, full_queues,
           a_write_holds_only_its_key, a_hasty_call_takes_only_its_own_along,
+          a_slow_wait_holds_only_writers, a_call_does_not_wait_twice,
           held_letters_precede_the_release, calls_expire_in_time, shards_end_before_their_lease].
 
 -define(SEEDS, lists:seq(1, 300)).
@@ -42,6 +43,19 @@ a_hasty_call_takes_only_its_own_along(_) ->
     Letters = [submission(1, a, ann, send, written(1)), submission(2, a, ben, send, written(2)),
                submission(3, a, ben, {call, 100}, none), submission(4, a, cid, send, none)],
     ?assertEqual([[], [], [], [], [2, 3], [1, 4]], departures(Letters ++ [{after_ms, 50}, awaited(3)])).
+
+a_slow_wait_holds_only_writers(_) ->
+    Before = [submission(1, a, ann, send, written(1)), submission(2, a, ben, {call, 5_000}, none),
+              submission(3, a, ann, send, none)],
+    After = [submission(4, a, cid, {call, 5_000}, none), submission(5, a, ann, send, none)],
+    ?assertEqual([[], [], [], [2], [4], [], [1, 3, 5]],
+                 departures(Before ++ [{after_ms, 100} | After] ++ [awaited(2)])).
+
+a_call_does_not_wait_twice(_) ->
+    {Scopes, At, []} = Writes = written(1),
+    Call = submission(2, a, ann, {call, 500}, {Scopes, At, [n]}),
+    ?assertEqual([[], [], [1, 2]],
+                 departures([submission(1, a, ann, send, Writes), {after_ms, 100}, Call])).
 
 held_letters_precede_the_release(_) ->
     ?assertEqual([[], [], [1, release]],

@@ -14,7 +14,7 @@ cases() ->
     [every_way_follows_a_join, every_write_is_followed, an_entity_is_a_sender_too, a_late_owner_is_awaited,
      many_newcomers_at_once, a_writer_does_not_sleep,
      only_writers_wait_and_only_for_the_owner, a_hung_owner_holds_up_no_sender,
-     a_hung_companion_fails_no_call, a_hung_companion_fails_no_send,
+     a_hung_companion_fails_no_call, a_hung_companion_fails_no_send, one_write_meets_a_hang_once,
      a_waiting_entity_keeps_its_queue, writes_for_many_shards_share_their_waits,
      callers_that_missed_a_move_share_a_wait, a_node_that_was_declared_dead_is_awaited].
 
@@ -248,6 +248,17 @@ writes_for_many_shards_share_their_waits(Config) ->
                           entity_app:result(entity_app:async(CallAll))
                       end),
         ?assert(length(Waits) =< 2)
+    end).
+
+one_write_meets_a_hang_once(Config) ->
+    while_frozen(peer(2, Config), fun() ->
+        on_sender(Config, fun(Owner) ->
+            Await = fun() ->
+                        ok = remora_barrier_server:request(Owner, remora_barrier:writes()),
+                        receive {remora_barrier_server, Owner, _} -> ok end
+                    end,
+            ?assertEqual([{[Owner], ?BARRIER_MS}], waits(fun() -> join(), Await(), Await() end))
+        end)
     end).
 
 %% The callers read an outdated owner, while the channel to the actual one is open.

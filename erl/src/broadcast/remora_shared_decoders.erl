@@ -18,9 +18,10 @@
 %% @doc Returns a small function that does the same. Equal functions give equal results.
 -spec find(decode()) -> {ok, decode()} | error.
 find(Decode) ->
-    case persistent_term:get({?MODULE, Decode}, none) of
-        none -> error;
-        Id -> {ok, by_id(Id)}
+    case {erlang:fun_info(Decode, module), persistent_term:get({?MODULE, Decode}, none)} of
+        {{module, ?MODULE}, _} -> {ok, Decode};
+        {_, none} -> error;
+        {_, Id} -> {ok, by_id(Id)}
     end.
 
 %% @doc Only one process may call this, or a burst of joins would store a codec many times.

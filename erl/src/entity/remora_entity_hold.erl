@@ -1,8 +1,12 @@
 %%% @doc Holds letters back until one owner has their callers' writes, as a pure state machine.
 %%%
-%%% Later letters for the same key wait behind a held one, and those for other keys pass. One wait
-%%% runs at a time, and covers all letters that came before it. Each letter also has its own timer,
-%%% so a wait that hangs holds none for longer than {@link remora_barrier} would hold its caller.
+%%% One wait runs at a time, and covers all letters that came before it. Each letter also has its
+%%% own timer, so a wait that hangs holds none for longer than {@link remora_barrier} would hold its
+%%% caller.
+%%%
+%%% A caller's later letters for the key stay behind a held one. So do those of other callers, which
+%%% may have learnt of it, but only until the wait turns out to be slow: their calls must not time
+%%% out for a write that is not theirs. Letters for other keys pass.
 %%% @private
 -module(remora_entity_hold).
 
@@ -11,103 +15,143 @@
 
 -include("remora_entity.hrl").
 
+-define(SLOW_MS, 100).
+
 -type id() :: integer().
-%% A call with little time left takes only its own caller's letters along.
+-type writes() :: remora_barrier:writes().
 -type event() :: {awaited, node(), remora_barrier:awaited()}
-               | {held_too_long, id(), Key :: term(), Along :: pid() | all}.
+               | {slow_wait, writes()}
+               | {held_too_long, id(), Key :: term(), Caller :: pid()}.
 -type effect() :: {leave, id()}
-                | {await, node(), remora_barrier:writes()} % It is answered by `awaited'.
+                | {await, node(), writes()} % It is answered by `awaited'.
                 | {remind, Ms :: non_neg_integer(), event()}.
--type held() :: {id(), Caller :: pid(), remora_barrier:writes() | none}.
+-type held() :: {Arrival :: non_neg_integer(), id(), writes() | none}.
+%% The letters of one caller for one key.
+-type lane() :: queue:queue(held()).
+-type lanes() :: #{Caller :: pid() => lane()}.
 
-%% A call through a `via' name has an unknown timeout, which others' writes must not use up.
--define(UNKNOWN_TIMEOUT_MS, 200).
-
+%% The later writes have come since the wait was asked for.
+-record(wait, {writes :: writes(), later = none :: writes() | none, is_slow = false :: boolean()}).
 -record(hold, {
     node :: node(),
-    keys = #{} :: #{Key :: term() => queue:queue(held())},
+    keys = #{} :: #{Key :: term() => lanes()},
+    arrivals = 0 :: non_neg_integer(),
     awaited = #{} :: remora_barrier:awaited(),
-    %% The later writes have come since the running wait was asked for.
-    wait = none :: {running, Later :: remora_barrier:writes() | none} | none
+    wait = none :: #wait{} | none
 }).
 -opaque hold() :: #hold{}.
 
 -spec new(Owner :: node()) -> hold().
 new(Node) -> #hold{node = Node}.
 
--spec add(#letter{}, remora_entity_outbox:mode(), Caller :: pid(), remora_barrier:writes() | none,
+-spec add(#letter{}, remora_entity_outbox:mode(), Caller :: pid(), writes() | none,
           NowMs :: integer(), hold()) -> {[effect()], hold()} | pass.
-add(#letter{id = Id, key = Key}, Mode, Caller, Writes, Now, #hold{keys = Keys} = Before) ->
-    IsDue = is_due(Writes, Before),
-    case IsDue orelse is_map_key(Key, Keys) of
+add(#letter{id = Id, key = Key}, Mode, Caller, Writes, Now, #hold{arrivals = Arrival} = Before) ->
+    case is_map_key(Key, Before#hold.keys) orelse is_due(Writes, Before) of
         true ->
-            Queue = queue:in({Id, Caller, Writes}, maps:get(Key, Keys, queue:new())),
-            {Effects, Hold} = await(Writes, Before#hold{keys = Keys#{Key => Queue}}),
-            {[reminder(Id, Key, Caller, timeout(Mode, IsDue, Now)) | Effects], Hold};
+            Earlier = earlier_letters(Mode, Writes, lane(Key, Caller, Before), Before),
+            {Waits, Hold} = await(Writes, Before#hold{arrivals = Arrival + 1}),
+            {Leaving, Lane} = take_if_slow(queue:in({Arrival, Id, Writes}, Earlier), Hold),
+            Limit = remora_barrier:limit(timeout(Mode, Now)),
+            Timer = [{remind, Limit, {held_too_long, Id, Key, Caller}} || not queue:is_empty(Lane)],
+            {leave(Leaving) ++ Timer ++ Waits, set_lane(Key, Caller, Lane, Hold)};
         false ->
             pass
     end.
 
-timeout({call, Deadline}, _IsDue, Now) when is_integer(Deadline) -> max(0, Deadline - Now);
-timeout({call, unknown}, false, _Now) -> ?UNKNOWN_TIMEOUT_MS;
-timeout(_Mode, _IsDue, _Now) -> infinity.
+%% The caller of a call has waited for its writes itself, so its earlier sends need not wait again.
+-spec earlier_letters(remora_entity_outbox:mode(), writes() | none, lane(), hold()) -> lane().
+earlier_letters(Mode, Writes, Lane, Hold) ->
+    case Mode =/= send andalso Writes =/= none andalso not is_due(Writes, Hold) of
+        true -> queue:from_list([{Arrival, Id, none} || {Arrival, Id, _} <- queue:to_list(Lane)]);
+        false -> Lane
+    end.
 
-reminder(Id, Key, Caller, Timeout) ->
-    Ms = remora_barrier:limit(Timeout),
-    Along = case Ms < remora_barrier:limit(infinity) of true -> Caller; false -> all end,
-    {remind, Ms, {held_too_long, Id, Key, Along}}.
+-spec timeout(remora_entity_outbox:mode(), NowMs :: integer()) -> timeout().
+timeout({call, Deadline}, Now) when is_integer(Deadline) -> max(0, Deadline - Now);
+timeout(_Mode, _Now) -> infinity.
+
+-spec take_if_slow(lane(), hold()) -> {[held()], lane()}.
+take_if_slow(Lane, #hold{wait = #wait{is_slow = false}}) -> {[], Lane};
+take_if_slow(Lane, Hold) -> take_while(fun(Held) -> is_ready(Held, Hold) end, Lane).
 
 %% @doc The letter of `held_too_long' must still be held.
 -spec handle(event(), hold()) -> {[effect()], hold()}.
 handle({awaited, Node, More}, #hold{node = Node, wait = Wait} = Before) ->
     %% The answer to an earlier hold may have been taken for this one.
-    Later = case Wait of {running, Writes} -> Writes; none -> none end,
+    Later = case Wait of #wait{later = Writes} -> Writes; none -> none end,
     Awaited = maps:merge(Before#hold.awaited, More),
-    {Effects, Hold} = await(Later, Before#hold{awaited = Awaited, wait = none}),
-    maps:fold(fun release/3, {Effects, Hold}, Hold#hold.keys);
-handle({awaited, _FormerOwner, _}, Hold) ->
-    {[], Hold};
-handle({held_too_long, Id, Key, Along}, #hold{keys = Keys} = Before) ->
-    {Ids, Rest} = take_until(Id, Along, map_get(Key, Keys)),
-    {Effects, Hold} = release(Key, Rest, {[], Before}),
-    {[{leave, Taken} || Taken <- Ids] ++ Effects, Hold}.
+    {Waits, Hold} = await(Later, Before#hold{awaited = Awaited, wait = none}),
+    maps:fold(fun release/3, {Waits, Hold}, Hold#hold.keys);
+handle({slow_wait, Writes}, #hold{wait = #wait{writes = Writes} = Wait, keys = Keys} = Hold) ->
+    maps:fold(fun release/3, {[], Hold#hold{wait = Wait#wait{is_slow = true}}}, Keys);
+handle({held_too_long, Id, Key, Caller}, Hold) ->
+    {Earlier, Rest} = take_while(fun({_, Other, _}) -> Other =/= Id end, lane(Key, Caller, Hold)),
+    {{value, Overdue}, Later} = queue:out(Rest),
+    {Ready, Lane} = take_if_slow(Later, Hold),
+    {leave(Earlier ++ [Overdue | Ready]), set_lane(Key, Caller, Lane, Hold)};
+handle(_Outdated, Hold) ->
+    {[], Hold}.
 
+-spec await(writes() | none, hold()) -> {[effect()], hold()}.
 await(Writes, #hold{node = Node, wait = Wait} = Hold) ->
     case {is_due(Writes, Hold), Wait} of
-        {false, _} -> {[], Hold};
-        {true, none} -> {[{await, Node, Writes}], Hold#hold{wait = {running, none}}};
-        {true, {running, Later}} ->
-            {[], Hold#hold{wait = {running, remora_barrier:merge(Writes, Later)}}}
+        {false, _} ->
+            {[], Hold};
+        {true, none} ->
+            {[{await, Node, Writes}, {remind, ?SLOW_MS, {slow_wait, Writes}}],
+             Hold#hold{wait = #wait{writes = Writes}}};
+        {true, #wait{later = Later}} ->
+            {[], Hold#hold{wait = Wait#wait{later = remora_barrier:merge(Writes, Later)}}}
     end.
 
-release(Key, Queue, {Effects, #hold{keys = Keys} = Hold}) ->
-    {Leaving, Rest} = take_ready(Queue, Hold),
-    {Leaving ++ Effects,
-     Hold#hold{keys = case queue:is_empty(Rest) of
-                          true -> maps:remove(Key, Keys);
-                          false -> Keys#{Key := Rest}
-                      end}}.
+-spec release(Key :: term(), lanes(), {[effect()], hold()}) -> {[effect()], hold()}.
+release(Key, Lanes, {Effects, Before}) ->
+    Limit = first_to_stay(Lanes, Before),
+    CanLeave = fun({Arrival, _, _} = Held) -> Arrival < Limit andalso is_ready(Held, Before) end,
+    Release = fun(Caller, Lane, {Leaving, Hold}) ->
+                      {Taken, Rest} = take_while(CanLeave, Lane),
+                      {Taken ++ Leaving, set_lane(Key, Caller, Rest, Hold)}
+              end,
+    {Leaving, Hold} = maps:fold(Release, {[], Before}, Lanes),
+    {leave(lists:keysort(1, Leaving)) ++ Effects, Hold}.
 
-take_ready(Queue, Hold) ->
-    case [Id || {value, {Id, _, Writes}} <- [queue:peek(Queue)], not is_due(Writes, Hold)] of
-        [Id] ->
-            {Leaving, Rest} = take_ready(queue:drop(Queue), Hold),
-            {[{leave, Id} | Leaving], Rest};
+%% No letter of any caller passes this one.
+-spec first_to_stay(lanes(), hold()) -> Arrival :: non_neg_integer() | infinity.
+first_to_stay(Lanes, #hold{wait = #wait{is_slow = false}} = Hold) ->
+    Letters = lists:flatmap(fun queue:to_list/1, maps:values(Lanes)),
+    lists:min([infinity | [Arrival || {Arrival, _, _} = Held <- Letters, not is_ready(Held, Hold)]]);
+first_to_stay(_Lanes, _Hold) ->
+    infinity.
+
+-spec take_while(fun((held()) -> boolean()), lane()) -> {[held()], lane()}.
+take_while(IsTaken, Lane) ->
+    case [Held || {value, Held} <- [queue:peek(Lane)], IsTaken(Held)] of
+        [First] ->
+            {Taken, Rest} = take_while(IsTaken, queue:drop(Lane)),
+            {[First | Taken], Rest};
         [] ->
-            {[], Queue}
+            {[], Lane}
     end.
 
-take_until(Last, Along, Queue) ->
-    case queue:out(Queue) of
-        {{value, {Last, _, _}}, Rest} ->
-            {[Last], Rest};
-        {{value, {Id, Caller, _} = Held}, Later} ->
-            {Ids, Rest} = take_until(Last, Along, Later),
-            case Along =:= all orelse Along =:= Caller of
-                true -> {[Id | Ids], Rest};
-                false -> {Ids, queue:in_r(Held, Rest)}
-            end
-    end.
+-spec leave([held()]) -> [effect()].
+leave(Letters) -> [{leave, Id} || {_, Id, _} <- Letters].
 
+-spec lane(Key :: term(), Caller :: pid(), hold()) -> lane().
+lane(Key, Caller, #hold{keys = Keys}) -> maps:get(Caller, maps:get(Key, Keys, #{}), queue:new()).
+
+-spec set_lane(Key :: term(), Caller :: pid(), lane(), hold()) -> hold().
+set_lane(Key, Caller, Lane, #hold{keys = Keys} = Hold) ->
+    Lanes = put_unless(queue:is_empty(Lane), Caller, Lane, maps:get(Key, Keys, #{})),
+    Hold#hold{keys = put_unless(map_size(Lanes) =:= 0, Key, Lanes, Keys)}.
+
+-spec put_unless(IsEmpty :: boolean(), Key, Value, #{Key => Value}) -> #{Key => Value}.
+put_unless(true, Key, _Value, Map) -> maps:remove(Key, Map);
+put_unless(false, Key, Value, Map) -> Map#{Key => Value}.
+
+-spec is_ready(held(), hold()) -> boolean().
+is_ready({_Arrival, _Id, Writes}, Hold) -> not is_due(Writes, Hold).
+
+-spec is_due(writes() | none, hold()) -> boolean().
 is_due(Writes, #hold{node = Node, awaited = Awaited}) ->
     remora_barrier:is_due(Writes, Node, Awaited).

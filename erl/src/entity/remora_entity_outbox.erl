@@ -123,7 +123,8 @@ handle(opened, Now, #outbox{channel = connecting} = Box) ->
 handle({held_too_long, Id, _, _}, _Now, Box) when not is_map_key(Id, Box#outbox.waiting) ->
     {[], Box};
 handle(Event, _Now, #outbox{channel = Channel} = Box)
-  when element(1, Event) =:= awaited; element(1, Event) =:= held_too_long ->
+  when element(1, Event) =:= awaited; element(1, Event) =:= slow_wait;
+       element(1, Event) =:= held_too_long ->
     case Channel of
         open -> leave(remora_entity_hold:handle(Event, Box#outbox.hold), Box);
         _ -> {[], Box}
@@ -185,8 +186,12 @@ proceed(Effects, Box) ->
 submit(#item{letter = Letter, mode = Mode} = Item, Effects, Now, #outbox{channel = open} = Box) ->
     #item{caller = Caller, writes = Writes} = Item,
     case remora_entity_hold:add(Letter, Mode, Caller, Writes, Now, Box#outbox.hold) of
-        pass -> {[transmit(Item) | Effects], note_sent(Item, Box)};
-        {Waits, Hold} -> keep(Item, Waits ++ Effects, Box#outbox{hold = Hold})
+        pass ->
+            {[transmit(Item) | Effects], note_sent(Item, Box)};
+        Step ->
+            {Kept, Holding} = keep(Item, Effects, Box),
+            {Left, After} = leave(Step, Holding),
+            {Left ++ Kept, After}
     end;
 submit(Item, Effects, _Now, Box) ->
     keep(Item, Effects, Box).
@@ -198,7 +203,7 @@ keep(#item{letter = #letter{id = Id}} = Item, Effects, #outbox{waiting = Waiting
 leave({Effects, Hold}, #outbox{waiting = Waiting, is_sealed = IsSealed} = Box) ->
     Items = [Item || {leave, Id} <- Effects, #{Id := Item} <- [Waiting]],
     {lists:map(fun transmit/1, Items) ++ [{transmit, release} || IsSealed, Items =/= []]
-         ++ [Wait || {await, _, _} = Wait <- Effects],
+         ++ [Effect || Effect <- Effects, element(1, Effect) =/= leave],
      lists:foldl(fun note_sent/2, Box#outbox{hold = Hold}, Items)}.
 
 transmit(#item{letter = Letter, mode = Mode}) -> {transmit, {Letter, Mode}}.

@@ -3,16 +3,18 @@
 -module(remora_codec_errors).
 
 -export([unexpected/3, no_variant/3, wrong_tag/3, wrong_labels/2]).
--export([at/2, all_at/1, prepend/2, key_text/2, constructor_text/1]).
+-export([at/2, all_at/2, prepend/2, key_text/2, constructor_text/1]).
 
--export_type([classify/0, error/0]).
+-export_type([classify/0, failure/0]).
 
 -import(remora_text, [text/1]).
 
 %% This is gleam/dynamic.classify. It is passed in because an Erlang build lacks that module.
 -type classify() :: fun((term()) -> binary()).
 -type error() :: {decode_error, Expected :: binary(), Found :: binary(), Path :: [binary()]}.
--type failure() :: {error, [error(), ...]}.
+%% This is `Partial' of remora/internal/shape: what could be read in spite of the errors.
+-type partial() :: nothing | {parts, tuple(), [{non_neg_integer(), Shape :: term(), partial()}]}.
+-type failure() :: {error, {[error(), ...], partial()}}.
 -type step() :: binary() | non_neg_integer().
 
 -spec unexpected(Shape :: atom() | tuple(), term(), classify()) -> failure().
@@ -33,6 +35,8 @@ type_name({dict_of, _, _}) -> "Dict".
 
 %% @doc Says how a term differs from the constructors that a codec has.
 -spec no_variant([{Constructor :: term(), Labels :: [binary()]}], term(), classify()) -> failure().
+no_variant([], Term, _) ->
+    failure("Variant", [constructor_text(Term), " (the codec has no usable variant)"]);
 no_variant(Known, Term, _) when is_atom(Term) ->
     other_constructor(Known, Term, Term);
 no_variant(Known, Term, _) when is_atom(element(1, Term)) ->
@@ -75,7 +79,7 @@ labels_text(Labels) -> ["the labels (", lists:join(", ", Labels), ")"].
 
 -spec failure(iodata(), iodata()) -> failure().
 failure(Expected, Found) ->
-    {error, [{decode_error, iolist_to_binary(Expected), iolist_to_binary(Found), []}]}.
+    {error, {[{decode_error, iolist_to_binary(Expected), iolist_to_binary(Found), []}], nothing}}.
 
 %% @doc The key of a dict as a step of a path.
 -spec key_text(term(), classify()) -> binary().
@@ -91,11 +95,12 @@ key_text(Key, Classify) ->
 
 %% @doc Puts a step in front of each error's path. Any other outcome passes unchanged.
 -spec at(step(), Outcome) -> Outcome.
-at(Step, {error, Errors}) -> {error, deeper(Step, Errors)};
+at(Step, {error, {Errors, Partial}}) -> {error, {deeper(Step, Errors), Partial}};
 at(_, Outcome) -> Outcome.
 
--spec all_at([{step(), [error()]}]) -> failure().
-all_at(Failures) -> {error, lists:append([deeper(Step, Errors) || {Step, Errors} <- Failures])}.
+-spec all_at([{step(), [error()]}], partial()) -> failure().
+all_at(Failures, Partial) ->
+    {error, {lists:append([deeper(Step, Errors) || {Step, Errors} <- Failures]), Partial}}.
 
 -spec deeper(step(), [error()]) -> [error()].
 deeper(Position, Errors) when is_integer(Position) ->
@@ -104,6 +109,7 @@ deeper(Step, Errors) ->
     [{decode_error, Expected, Found, [Step | Path]}
      || {decode_error, Expected, Found, Path} <- Errors].
 
--spec prepend([error()], Outcome) -> Outcome.
-prepend(Earlier, {error, Errors}) -> {error, Earlier ++ Errors};
+%% @doc If both have failed, the partial value is the first one's.
+-spec prepend(failure(), Outcome) -> Outcome.
+prepend({error, {Earlier, Partial}}, {error, {Errors, _}}) -> {error, {Earlier ++ Errors, Partial}};
 prepend(_, Outcome) -> Outcome.

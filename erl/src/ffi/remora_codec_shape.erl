@@ -40,11 +40,14 @@
 
 -type shape() :: atom() | tuple().
 -type classify() :: remora_codec_errors:classify().
--type errors() :: [remora_codec_errors:error(), ...].
--type outcome(Errors) :: same | {ok, Changed :: term()} | {error, Errors}.
--type outcome() :: outcome(errors()).
+-type failure() :: remora_codec_errors:failure().
+-type outcome(Failure) :: same | {ok, Changed :: term()} | Failure.
+-type outcome() :: outcome(failure()).
+%% The tuple has the elements that could be read. Positions count from zero.
+-type failed_elements() ::
+    {error, {tuple(), [{Position :: non_neg_integer(), shape(), failure()}, ...]}}.
 
--spec read(shape(), term(), classify()) -> {ok, term()} | {error, errors()}.
+-spec read(shape(), term(), classify()) -> {ok, term()} | failure().
 read(Shape, Term, Classify) ->
     try renewed(walk(Shape, Term, Classify), Term)
     after erase(?BUILT)
@@ -103,7 +106,7 @@ walk({tagged, Name, Version, _}, Term, _) ->
     remora_codec_errors:wrong_tag(Name, Version, Term);
 walk({either, First, Second}, Term, Classify) ->
     case walk(First, Term, Classify) of
-        {error, Errors} -> remora_codec_errors:prepend(Errors, walk(Second, Term, Classify));
+        {error, _} = Error -> remora_codec_errors:prepend(Error, walk(Second, Term, Classify));
         Read -> Read
     end;
 walk({wrapped, Shape, Wrap}, Term, Classify) ->
@@ -112,7 +115,10 @@ walk({wrapped, Shape, Wrap}, Term, Classify) ->
         {error, _} = Error -> Error
     end;
 walk({decoded, Attempt}, Term, _) ->
-    Attempt(Term, fun(Value) -> Value end);
+    case Attempt(Term, fun(Value) -> Value end) of
+        {error, Errors} -> {error, {Errors, nothing}};
+        Read -> Read
+    end;
 walk({listed, Forms}, Value, Classify) ->
     write_fields(find_form(Forms, Value), Value, Classify);
 walk({tagging, Name, Version, Shape}, Value, Classify) ->
@@ -124,12 +130,12 @@ walk(Shape, Term, _) when ?FITS(Shape, Term) ->
 walk(Shape, Term, Classify) ->
     unexpected(Shape, Term, Classify).
 
--spec renewed(outcome(Errors), term()) -> {ok, term()} | {error, Errors}.
+-spec renewed(outcome(Failure), term()) -> {ok, term()} | Failure.
 renewed(same, Term) -> {ok, Term};
 renewed(Outcome, _) -> Outcome.
 
 -spec first_few(outcome()) -> outcome().
-first_few({error, Errors}) -> {error, lists:sublist(Errors, ?ERRORS_MAX)};
+first_few({error, {Errors, Partial}}) -> {error, {lists:sublist(Errors, ?ERRORS_MAX), Partial}};
 first_few(Outcome) -> Outcome.
 
 -spec built(fun(() -> shape())) -> shape().
@@ -175,33 +181,38 @@ new_elements({ok, Value}, [Term | Rest], Shape, Before, Classify) ->
 new_elements({error, _} = Error, _, _, Before, _) ->
     at(length(Before), Error).
 
-%% The errors come with their positions, counted from zero.
--spec elements([shape()], tuple(), pos_integer(), classify()) ->
-    outcome([{non_neg_integer(), errors()}, ...]).
+-spec elements([shape()], tuple(), pos_integer(), classify()) -> outcome(failed_elements()).
 elements([], _, _, _) ->
     same;
-elements([Shape | Shapes], Tuple, Index, Classify) ->
+elements([Shape | Later] = Shapes, Tuple, Index, Classify) ->
     case element(Index, Tuple) of
-        Term when ?FITS(Shape, Term) -> elements(Shapes, Tuple, Index + 1, Classify);
+        Term when ?FITS(Shape, Term) -> elements(Later, Tuple, Index + 1, Classify);
         Term -> after_element(walk(Shape, Term, Classify), Shapes, Tuple, Index, Classify)
     end.
 
--spec after_element(outcome(), [shape()], tuple(), pos_integer(), classify()) ->
-    outcome([{non_neg_integer(), errors()}, ...]).
-after_element(same, Shapes, Tuple, Index, Classify) ->
-    elements(Shapes, Tuple, Index + 1, Classify);
-after_element({ok, Value}, Shapes, Tuple, Index, Classify) ->
+-spec after_element(outcome(), [shape(), ...], tuple(), pos_integer(), classify()) ->
+    outcome(failed_elements()).
+after_element(same, [_ | Later], Tuple, Index, Classify) ->
+    elements(Later, Tuple, Index + 1, Classify);
+after_element({ok, Value}, [_ | Later], Tuple, Index, Classify) ->
     Changed = setelement(Index, Tuple, Value),
-    renewed(elements(Shapes, Changed, Index + 1, Classify), Changed);
-after_element({error, Errors}, Shapes, Tuple, Index, Classify) ->
-    case elements(Shapes, Tuple, Index + 1, Classify) of
-        {error, Later} -> {error, [{Index - 1, Errors} | Later]};
-        _ -> {error, [{Index - 1, Errors}]}
+    renewed(elements(Later, Changed, Index + 1, Classify), Changed);
+after_element(Error, [Shape | Later], Tuple, Index, Classify) ->
+    case renewed(elements(Later, Tuple, Index + 1, Classify), Tuple) of
+        {ok, Read} -> {error, {Read, [{Index - 1, Shape, Error}]}};
+        {error, {Read, Failed}} -> {error, {Read, [{Index - 1, Shape, Error} | Failed]}}
     end.
 
--spec by_position(outcome([{non_neg_integer(), errors()}, ...])) -> outcome().
-by_position({error, Failures}) -> remora_codec_errors:all_at(Failures);
-by_position(Outcome) -> Outcome.
+-spec by_position(outcome(failed_elements())) -> outcome().
+by_position({error, {Read, Failed}}) ->
+    remora_codec_errors:all_at([{Position, Errors} || {Position, _, {error, {Errors, _}}} <- Failed],
+                               parts(Read, Failed));
+by_position(Outcome) ->
+    Outcome.
+
+-spec parts(tuple(), [{non_neg_integer(), shape(), failure()}]) -> {parts, tuple(), list()}.
+parts(Read, Failed) ->
+    {parts, Read, [{Position, Shape, Part} || {Position, Shape, {error, {_, Part}}} <- Failed]}.
 
 -spec entries(none | {term(), term(), maps:iterator()}, shape(), shape(), map(),
               Changes :: [{OldKey :: term(), {term(), term()}}], classify()) -> outcome().
@@ -305,9 +316,10 @@ spread([_ | Fields], Required, Index, Optional) ->
 spread([], _, _, _) ->
     [].
 
--spec by_label(outcome([{pos_integer(), errors()}, ...]), #form{}) -> outcome().
-by_label({error, [{Position, Errors} | _]}, #form{fields = Fields, labels = Labels}) ->
-    first_few(at(label(Position, Fields, Labels), {error, Errors}));
+-spec by_label(outcome(failed_elements()), #form{}) -> outcome().
+by_label({error, {Read, [{Position, _, {error, {Errors, _}}} | _] = Failed}}, Form) ->
+    Label = label(Position, Form#form.fields, Form#form.labels),
+    first_few(remora_codec_errors:all_at([{Label, Errors}], parts(Read, Failed)));
 by_label(Outcome, _) ->
     Outcome.
 

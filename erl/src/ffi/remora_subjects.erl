@@ -15,18 +15,18 @@
 relay(Owner, Decode, Send) ->
     IsHere = node(Owner) =:= node() andalso is_process_alive(Owner),
     case {IsHere, remora_state:is_running()} of
-        {true, true} -> find_or_start(Owner, remora_broadcast_server:share_decoder(Decode), Send);
+        {true, true} -> find_or_start(Owner, forward(Decode, Send));
         {true, false} -> {error, not_started};
         {false, _} -> {error, no_local_owner}
     end.
 
 %% Two first callers may each start one. Both work, and both exit with the owner.
--spec find_or_start(pid(), decode(), send()) -> {ok, pid()} | {error, no_local_owner}.
-find_or_start(Owner, Decode, Send) ->
+-spec find_or_start(pid(), remora_relay:forward()) -> {ok, pid()} | {error, no_local_owner}.
+find_or_start(Owner, {forward, Decode, _} = Forward) ->
     Key = {subjects, Owner, Decode},
     case lists:filter(fun erlang:is_process_alive/1, remora_broadcast_server:find_relays(Key)) of
         [Relay | _] -> {ok, Relay};
-        [] -> record(Key, remora_relay:door(Owner, {subjects, Owner}, forward(Decode, Send)))
+        [] -> record(Key, remora_relay:door(Owner, {subjects, Owner}, Forward))
     end.
 
 -spec record(term(), {ok, pid()} | {error, no_owner}) -> {ok, pid()} | {error, no_local_owner}.
@@ -39,7 +39,7 @@ record(_Key, {error, no_owner}) ->
 -spec forward(decode(), send()) -> remora_relay:forward().
 forward(Decode, Send) ->
     {forward,
-     fun(Term) -> decode(Decode, Term) end,
+     remora_broadcast_server:share_decoder(fun(Term) -> decode(Decode, Term) end),
      fun({Subject, Message}) -> Send(Subject, Message) end}.
 
 -spec decode(decode(), term()) -> {ok, {Subject :: term(), Message :: term()}} | {error, binary()}.

@@ -483,7 +483,9 @@ pub fn variant0(constructor: value) -> Variant(value) {
   Variant(constant(constructor))
 }
 
-/// A constructor with one field; see `variants`. Give the constructor itself.
+/// A constructor with one field; see `variants`. Give the constructor itself:
+/// it only shows the layout, and is not called on what is read. To convert a
+/// field, use `map` on its codec.
 ///
 /// ```gleam
 /// import gleam/option.{None, Some}
@@ -761,7 +763,7 @@ pub fn try_to_term(codec: Codec(a), value: a) -> Result(Dynamic, String) {
 pub fn from_term(codec: Codec(a), term: Dynamic) -> Result(a, DecodeError) {
   case shape.read(codec.reader, term) {
     Ok(value) -> Ok(value)
-    Error(errors) -> Error(UnexpectedShape(errors))
+    Error(#(errors, _)) -> Error(UnexpectedShape(errors))
   }
 }
 
@@ -812,13 +814,14 @@ pub fn decoder(codec: Codec(a)) -> Decoder(a) {
   let reader = codec.reader
   use term <- decode.then(decode.dynamic)
   let read = case shape.is_probe(term) {
-    True -> Error(decode.decode_error("a value", term))
+    True -> Error(#(decode.decode_error("a value", term), shape.Nothing))
     False -> shape.read(reader, term)
   }
   case read {
     Ok(value) -> decode.success(value)
-    Error(errors) ->
-      decode.failure(untyped(shape.placeholder(reader, term)), expected: "")
+    Error(#(errors, partial)) ->
+      untyped(shape.placeholder(reader, partial, term))
+      |> decode.failure(expected: "")
       |> decode.map_errors(fn(_) { errors })
   }
 }

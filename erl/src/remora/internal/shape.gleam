@@ -56,6 +56,16 @@ pub type Style {
   WithOptional
 }
 
+pub type Failure =
+  #(List(DecodeError), Partial)
+
+/// What could be read of a term that was refused.
+pub type Partial {
+  Nothing
+  /// The outermost tuple, and the positions in it that failed.
+  Parts(read: Dynamic, failed: List(#(Int, Shape, Partial)))
+}
+
 /// Runs a user's decoder on a term, and passes its value through the function.
 pub type Attempt =
   fn(Dynamic, fn(Dynamic) -> Dynamic) -> Result(Dynamic, List(DecodeError))
@@ -68,7 +78,7 @@ pub fn unless_plain(parts: List(Shape), writer: Shape) -> Shape {
   }
 }
 
-pub fn read(reader: Shape, term: Dynamic) -> Result(a, List(DecodeError)) {
+pub fn read(reader: Shape, term: Dynamic) -> Result(a, Failure) {
   interpret(reader, term, dynamic.classify)
 }
 
@@ -80,34 +90,41 @@ pub fn write(writer: Shape, value: a) -> Dynamic
 pub fn try_write(writer: Shape, value: a) -> Result(Dynamic, String)
 
 /// A Gleam decoder that fails must still return a value of its type, and this
-/// makes one. `term` is the one that was refused.
-pub fn placeholder(reader: Shape, term: Dynamic) -> Dynamic {
-  case reader {
-    IsString | IsBitArray -> dynamic.string("")
-    IsInt -> dynamic.int(0)
-    IsFloat -> dynamic.float(0.0)
-    IsBool -> dynamic.bool(False)
-    IsPid -> own_pid()
-    ListOf(_) -> dynamic.list([])
-    OptionOf(_) -> to_dynamic(None)
-    TupleOf(_, parts) -> dynamic.array(list.map(parts, placeholder(_, term)))
-    DictOf(..) -> dynamic.properties([])
-    Optional(default:, ..) -> default
-    Lazy(build) -> {
-      stop_probe(term)
-      placeholder(build(), term)
+/// makes one. Users' functions get it, so it invents only what was not read.
+/// `term` is the one that was refused.
+pub fn placeholder(reader: Shape, partial: Partial, term: Dynamic) -> Dynamic {
+  case reader, partial {
+    TupleOf(..), Parts(read, failed) | OneOf(_), Parts(read, failed) -> {
+      use tuple, #(position, shape, part) <- list.fold(failed, read)
+      set_element(position + 1, tuple, placeholder(shape, part, term))
     }
-    OneOf(forms) -> first_without_recursion(forms, form_placeholder)
-    Tagged(shape:, ..) | Either(first: shape, ..) -> placeholder(shape, term)
-    Wrapped(shape, wrap) -> wrap(placeholder(shape, term))
-    Decoded(attempt) -> placeholder_for(term, attempt)
-    Anything | IsNil | Listed(_) | Tagging(..) | Unwrapped(..) ->
+    TupleOf(_, parts), Nothing ->
+      dynamic.array(list.map(parts, placeholder(_, Nothing, term)))
+    OneOf(forms), Nothing -> first_without_recursion(forms, form_placeholder)
+    IsString, _ | IsBitArray, _ -> dynamic.string("")
+    IsInt, _ -> dynamic.int(0)
+    IsFloat, _ -> dynamic.float(0.0)
+    IsBool, _ -> dynamic.bool(False)
+    IsPid, _ -> own_pid()
+    ListOf(_), _ -> dynamic.list([])
+    OptionOf(_), _ -> to_dynamic(None)
+    DictOf(..), _ -> dynamic.properties([])
+    Optional(default:, ..), _ -> default
+    Lazy(build), _ -> {
+      stop_probe(term)
+      placeholder(build(), partial, term)
+    }
+    Tagged(shape:, ..), _ | Either(first: shape, ..), _ ->
+      placeholder(shape, partial, term)
+    Wrapped(shape, wrap), _ -> wrap(placeholder(shape, partial, term))
+    Decoded(attempt), _ -> placeholder_for(term, attempt)
+    Anything, _ | IsNil, _ | Listed(_), _ | Tagging(..), _ | Unwrapped(..), _ ->
       to_dynamic(Nil)
   }
 }
 
 fn form_placeholder(form: Form, probe: Dynamic) -> Dynamic {
-  case list.map(form.fields, placeholder(_, probe)) {
+  case list.map(form.fields, placeholder(_, Nothing, probe)) {
     [] -> form.constructor
     fields -> dynamic.array([form.constructor, ..fields])
   }
@@ -122,7 +139,7 @@ fn interpret(
   shape: Shape,
   term: Dynamic,
   classify: fn(Dynamic) -> String,
-) -> Result(a, List(DecodeError))
+) -> Result(a, Failure)
 
 @external(erlang, "remora_codec_ffi", "first_without_recursion")
 fn first_without_recursion(
@@ -138,6 +155,9 @@ fn stop_probe(term: Dynamic) -> Nil
 
 @external(erlang, "remora_codec_ffi", "identity")
 fn to_dynamic(value: a) -> Dynamic
+
+@external(erlang, "erlang", "setelement")
+fn set_element(index: Int, tuple: Dynamic, value: Dynamic) -> Dynamic
 
 @external(erlang, "erlang", "self")
 fn own_pid() -> Dynamic
