@@ -272,7 +272,8 @@ exempt() ->
        {remora_ffi, "drain/1 undrain/0"},
        {remora_shim, "disconnect/2"}]},
      {"It only computes, and calls no process.",
-      [{remora_cluster_ffi, "down_reason/1"},
+      [{remora_atoms, "find/1"},
+       {remora_cluster_ffi, "down_reason/1"},
        {remora_codec_ffi, "decode_term/2 encode_term/2 first_without_recursion/2 identity/1 is_probe/1 "
                           "placeholder_for/2 stop_probe/1"},
        {remora_codec_forms, "constant/1 labelled/1 positional/2"},
