@@ -218,7 +218,7 @@ only_writers_wait_and_only_for_the_owner(Config) ->
 
 %% A sender that waited for each of these joins would outlast the case.
 a_hung_owner_holds_up_no_sender(Config) ->
-    [A, B, _] = remora_ct:peers(Config),
+    B = peer(2, Config),
     Numbers = lists:seq(1, 1_000),
     while_frozen(B, fun() ->
         on_sender(Config, fun(Owner) ->
@@ -228,7 +228,8 @@ a_hung_owner_holds_up_no_sender(Config) ->
             ?assertMatch({ok, _}, remora_entity:call(users, ann, who, ?LONG_MS))
         end)
     end),
-    {ok, _} = rcall(A, entity_app, call, [hung, who]),
+    %% Another process's call could overtake the held sends, so it would not show their end.
+    wait_until(fun() -> lists:member(1_000, rcall(B, entity_app, events, [hung])) end, ?LONG_MS),
     ?assertEqual([started | Numbers], rcall(B, entity_app, events, [hung])).
 
 %% All senders have asked by the time that the first wait begins.
