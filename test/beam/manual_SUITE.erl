@@ -3,11 +3,11 @@
 -module(manual_SUITE).
 -compile([export_all, nowarn_export_all]).
 -include_lib("stdlib/include/assert.hrl").
--import(remora_ct, [rcall/4, peers/1]).
+-import(remora_ct, [rcall/4, rcall/5, peers/1]).
 
 all() ->
     [services, entities, sigterm_stops_callers_first, sigterm_leaves_callers_by_default,
-     sigterm_without_a_supervisor].
+     sigterm_without_a_supervisor, the_vm_ends_with_its_supervisor, the_vm_outlives_other_exits].
 suite() -> [{timetrap, {minutes, 3}}].
 
 init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
@@ -62,6 +62,76 @@ sigterm_without_a_supervisor(Config) ->
     remora_ct:wait_until(fun() -> rcall(Vm, erlang, whereis, [main]) =/= undefined end, 60_000),
     terminate(Vm).
 
+%% The inner supervisor gives up twice, and the top one restarts it once.
+the_vm_ends_with_its_supervisor(Config) ->
+    [Vm, Flat] = peers(Config),
+    Inner = #{id => inner, type => supervisor,
+              start => {supervisor, start_link, [{local, inner}, ?MODULE, {#{intensity => 0}, ordered()}]}},
+    ok = rcall(Vm, ?MODULE, start_main, [shim_ct:program(Vm), fun() -> ok end, #{intensity => 1}, [Inner]]),
+    First = rcall(Vm, erlang, whereis, [job]),
+    true = rcall(Vm, erlang, exit, [First, kill]),
+    remora_ct:wait_until(fun() -> not lists:member(rcall(Vm, erlang, whereis, [job]), [First, undefined]) end, 60_000),
+    ok = rcall(Flat, ?MODULE, start_main, [shim_ct:program(Flat), fun() -> ok end, #{intensity => 0}, ordered()]),
+    [begin
+         _ = rcall(Each, timer, exit_after, [100, job, kill]),
+         remora_ct:wait_until(fun() -> not remora_ct:alive(Each) end, 120_000)
+     end || Each <- [Vm, Flat]].
+
+the_vm_outlives_other_exits(Config) ->
+    [Vm, _] = peers(Config),
+    Nothing = fun() -> ok end,
+    Crash = fun() -> exit(whereis(job), kill) end,
+    [Remora, Job] = ordered(),
+    Finishing = [Remora, Job#{restart => transient, significant => true}],
+    Ways = [{stopped, Nothing, ordered(), fun() -> gen_server:stop(top, shutdown, infinity) end},
+            {main_exits, Nothing, ordered(), fun() -> exit(whereis(main), shutdown) end},
+            {finished, Nothing, Finishing, fun() -> exit(whereis(job), shutdown) end},
+            {trapped, fun() -> process_flag(trap_exit, true) end, ordered(), Crash},
+            {in_a_test, fun() -> group_leader(whereis(standard_error), self()) end, ordered(), Crash},
+            {without_the_option, Nothing, [remora_sup:child_spec(#{}), Job], Crash}],
+    Flags = #{intensity => 0, auto_shutdown => any_significant},
+    [begin
+         ok = rcall(Vm, ?MODULE, start_main, [shim_ct:program(Vm), Prepare, Flags, Children]),
+         ?assertMatch({Way, {started, _}}, {Way, rcall(Vm, ?MODULE, status_after, [End], 120_000)})
+     end || {Way, Prepare, Children, End} <- Ways].
+
+ordered() ->
+    [remora_sup:child_spec(#{ordered_shutdown => true, start_timeout => 60_000}),
+     #{id => job, start => {?MODULE, start_job, []}}].
+
+start_job() ->
+    Job = spawn_link(timer, sleep, [infinity]),
+    true = register(job, Job),
+    {ok, Job}.
+
+%% Like Gleam's `main', it has the VM's group leader, and nothing notices its exit.
+start_main(Program, Prepare, Flags, Children) ->
+    true = os:putenv("REMORA_BIN", Program),
+    Caller = self(),
+    Main = fun() ->
+               true = group_leader(whereis(user), self()),
+               true = register(main, self()),
+               Prepare(),
+               {ok, _} = supervisor:start_link({local, top}, ?MODULE, {Flags#{period => 600}, Children}),
+               Caller ! started,
+               timer:sleep(infinity)
+           end,
+    {_, Monitor} = spawn_monitor(Main),
+    receive started -> ok; {'DOWN', Monitor, _, _, Reason} -> Reason end.
+
+status_after(End) ->
+    IsGone = fun(Name) -> remora_ct:wait_until(fun() -> whereis(Name) =:= undefined end, 60_000) end,
+    Waiting = {current_function, {remora_main_watch, await_exit, 2}},
+    [remora_ct:wait_until(fun() -> process_info(Watch, current_function) =:= Waiting end, 60_000)
+     || Watch <- [whereis(remora_main_watch)], is_pid(Watch)],
+    Main = whereis(main),
+    End(),
+    IsGone(top),
+    _ = process_info(Main, trap_exit) =:= {trap_exit, true} andalso exit(Main, kill),
+    lists:foreach(IsGone, [main, remora_main_watch]),
+    _ = remora_sup:stop(),
+    init:get_status().
+
 -spec start_unsupervised(map()) -> no_return().
 start_unsupervised(Options) ->
     {ok, _} = remora_sup:start_link(Options),
@@ -100,6 +170,7 @@ start_set_up(Children) ->
     true = unlink(Sup),
     ok.
 
+init({Flags, Children}) -> {ok, {Flags, Children}};
 init(Children) -> {ok, {#{strategy => rest_for_one}, Children}}.
 
 worker(Role) ->

@@ -5,8 +5,7 @@
 %%% started. What `gleam run' starts belongs to no application, and would be killed without a word.
 %%%
 %%% With `ordered_shutdown' it first stops the children that follow remora in its supervisor, as an
-%%% application would. The supervisor itself stays, because its exit would crash Gleam's `main',
-%%% which stops the VM at once and with an error.
+%%% application would. The supervisor itself stays, because its exit would end Gleam's `main'.
 %%% @private
 -module(remora_farewell).
 -behaviour(gen_event).
@@ -27,6 +26,7 @@ init(State) -> {ok, State}.
 
 -spec handle_event(term(), state()) -> {ok, state()}.
 handle_event(sigterm, {Ms, Parent} = State) ->
+    ok = remora_main_watch:stop(),
     drain(Ms),
     _ = is_unowned_supervisor(Parent) andalso stop_later_children(Parent),
     ask_all(sigterm, stop),

@@ -21,7 +21,8 @@
 %%% <li>`drain_timeout': on SIGTERM the companion drains before this VM stops, for so many ms at most
 %%%     ({@link remora_cluster:drain/1}). 0, if left out: it does not.</li>
 %%% <li>`ordered_shutdown': with `true', SIGTERM stops the children that follow remora in its
-%%%     supervisor, in reverse order. It is for a supervisor that no application would stop.</li>
+%%%     supervisor, in reverse order, and the VM exits with status 1 when its top supervisor gives up
+%%%     and ends the process that started it. It is for a supervisor that no application owns.</li>
 %%% <li>`max_new_atoms': so many atoms may be made of strings, see {@link remora_atoms}. 0 leaves the setting.</li>
 %%% <li>`restart_intensity': `{Restarts, Seconds}' of the supervisor, `{5, 10}'.</li>
 %%% <li>`discovery': how other nodes are found and connected, see {@link remora_discovery}. Left out: they are not.</li>

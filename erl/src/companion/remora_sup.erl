@@ -162,6 +162,7 @@ init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTim
     _ = [remora_rows:store({set, Id, Value}) || remora_table_heir:take_tables(Given) =:= new, {Id, Value} <- Wanted],
     Ordered = case Options of #{ordered_shutdown := true} -> Parent; #{} -> none end,
     ok = remora_farewell:install(maps:get(drain_timeout, Options), Ordered),
+    ok = remora_main_watch:start(Ordered),
     ok = remora_postgres:set_program(maps:get(binary, Given, search)),
     ok = remora_global_guard:install(self()),
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
