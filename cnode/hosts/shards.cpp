@@ -99,7 +99,10 @@ struct shards::shared : peer_host {
     if (auto const* const leader = std::get_if<raft::leader_elected>(&n)) {
       auto const nodes = std::max<std::size_t>(election.settings().core.cluster_size,
                                                election.status().config.voters.size());
-      queue(shard::leader_changed{leader->node, nodes, raft::at_least(election.name_lease())});
+      bool const awaits_nobody = election.settings().core.has_no_predecessor && nodes == 1;
+      queue(awaits_nobody
+                ? shard::leader_changed{.node = leader->node, .expected_hosts = 0}
+                : shard::leader_changed{leader->node, nodes, raft::at_least(election.name_lease())});
     }
   }
 

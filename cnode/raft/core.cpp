@@ -76,7 +76,7 @@ void core::machine::on(start const& e) {
     vote_from_ = now_; // A new instance has promised nothing.
   restore_horizon();
   leaderless_since_ = now_;
-  form_from_ = now_ + 2 * options_.timeout_max;
+  form_from_ = now_ + 2 * founding_wait();
   start_lease();
   role_ = role::follower;
   leader_ = {}; // of another state, perhaps

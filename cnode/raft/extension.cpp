@@ -113,6 +113,7 @@ base::duration core::machine::session_lease() const {
 // An automatic cluster may be the successor of one whose companions have all crashed, and whose VMs still have their leases.
 // That cluster had ended when nothing stood against a new one, and at least unopposed_min() before it was formed.
 base::time_point core::machine::predecessor_ended() const {
+  if (has_no_predecessor()) return base::time_point::min();
   base::time_point const ended = began_ - unopposed_min();
   return std::min(ended, unopposed_since_.value_or(ended));
 }

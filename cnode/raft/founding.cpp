@@ -16,6 +16,8 @@ namespace {
 
 // A short election timeout must not make a node dial in a loop.
 constexpr base::duration roll_call_period_min = std::chrono::milliseconds(250);
+// Even a test waits for the clock's next terms, so that its tokens exceed those of the test before it.
+constexpr base::duration clock_term_length = std::chrono::milliseconds(100);
 
 } // namespace
 
@@ -87,17 +89,25 @@ std::string core::machine::why_not_forming(std::size_t needed) const {
   return obstacle.empty() ? find_unconfirmed() : obstacle;
 }
 
+bool core::machine::has_no_predecessor() const {
+  return options_.has_no_predecessor && forgotten_cluster_ == 0;
+}
+
+base::duration core::machine::founding_wait() const {
+  return has_no_predecessor() ? clock_term_length : options_.timeout_max;
+}
+
 // The last node of an earlier cluster may have run until the first survey that lacks it. The founder waits at least this long
 // after that survey, which adds no time unless the survey was late.
 base::duration core::machine::unopposed_min() const {
-  return std::max(options_.timeout_max - survey_period, base::duration());
+  return std::max(founding_wait() - survey_period, base::duration());
 }
 
 // Nodes find each other in several steps, so it also waits until nothing has stood against it for a while.
 bool core::machine::may_form() {
   if (!is_automatic()) return true;
   if (!clock_offset_ || !find_obstacle(founders_needed()).empty()) {
-    form_from_ = std::max(form_from_, now_ + options_.timeout_max);
+    form_from_ = std::max(form_from_, now_ + founding_wait());
     unopposed_since_.reset();
   } else if (!unopposed_since_) {
     form_from_ = std::max(form_from_, now_ + unopposed_min());

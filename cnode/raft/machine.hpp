@@ -314,6 +314,8 @@ private:
   std::string find_obstacle(std::size_t needed) const;
   std::string find_unconfirmed() const;
   std::string why_not_forming(std::size_t needed) const;
+  bool has_no_predecessor() const;
+  base::duration founding_wait() const;
   base::duration unopposed_min() const;
   bool may_form();
   std::vector<std::string> lost_voters() const;

@@ -81,6 +81,8 @@ struct options {
   bool leaving = false; // This is no setting: the node drains or stops, and wants to give up its vote.
   bool is_name_lease_given = false;
   std::string postgres_lease{}; // It is like kubernetes_lease, and names a row of the application's database.
+  // This is no setting: a test knows that no other node runs, and that no earlier lease lasts.
+  bool has_no_predecessor = false;
   friend bool operator==(options const&, options const&) = default;
 };
 

@@ -84,6 +84,7 @@ bool planner::has_waited(base::time_point until, base::time_point now) {
 }
 
 base::time_point planner::cold_start_time() const {
+  if (expected_hosts_ == 0) return table_is_whole_at_;
   base::time_point at = first_joined_ + cold_start_max;
   if (hosts_.size() >= expected_hosts_) at = std::min<base::time_point>(at, last_joined_ + joins_end_after);
   return std::max(at, table_is_whole_at_);

@@ -74,8 +74,9 @@ struct replica {
 
 struct tick {};
 struct leader_changed {
-  std::string node;               // It is empty when there is no leader.
-  std::size_t expected_hosts = 1; // A cold start waits longer while fewer hosts are there.
+  std::string node; // It is empty when there is no leader.
+  std::size_t expected_hosts =
+      1; // A cold start waits longer while fewer hosts are there, and not at all for 0.
   base::duration name_lease{};
 };
 struct election_stopped {};

@@ -168,6 +168,20 @@ TEST_CASE("election: a new cluster's wait for earlier leases runs while it forms
   CHECK(c.told<raft::name_won>("a").size() == 1);
 }
 
+TEST_CASE("election: a cluster without a predecessor waits only for the clock's next terms") {
+  test::raft_cluster c;
+  c.o = {.cluster_size = 1, .has_no_predecessor = true};
+  c.add("a");
+  c.start("a");
+  c.on("a", raft::seen{.unix_ms = 1'800'000'000'000, .lists_all = true});
+  c.on("a", raft::campaign{1, "job"});
+  c.on("a", raft::campaign{2, std::string(raft::shard_prefix) + "rooms/1/0"});
+  c.pass(199ms);
+  CHECK(c.told<raft::name_won>("a").empty());
+  c.pass(200ms);
+  CHECK(c.told<raft::name_won>("a").size() == 2);
+}
+
 TEST_CASE("election: a new cluster waits a whole name lease after the last node that stood against it") {
   for (auto opposed_for = 5000ms; opposed_for < 6s; opposed_for += 100ms) {
     CAPTURE(opposed_for.count());

@@ -75,6 +75,7 @@ type Setting {
   TimeoutMax(Int)
   Lease(Int)
   NameLease(Int)
+  HasNoPredecessor(Bool)
 }
 
 /// What this node is in the election.
@@ -843,7 +844,8 @@ pub fn alone(options: Options) -> Options {
       _ -> False
     }
   }
-  Options([ClusterSize(1), ..list.filter(options.settings, is_timing)])
+  let timings = list.filter(options.settings, is_timing)
+  Options([ClusterSize(1), HasNoPredecessor(True), ..timings])
 }
 
 /// The options, with the earlier cluster size unless they have an arbiter of their own.
