@@ -197,6 +197,11 @@ pub type Event {
   /// The companion refused this member, because it does not run the scope or
   /// has reached a limit.
   MembershipLost(scope: String, group: String, pid: Pid)
+  /// A `drain` has begun, or had when the listener subscribed. Take no new
+  /// work. The drain does not wait for listeners.
+  Draining
+  /// The drain was cancelled.
+  Undrained
   /// A round of discovery has ended: the nodes that were found and are connected,
   /// or what was not possible.
   Refreshed(result: Result(List(String), RefreshError))
@@ -842,10 +847,7 @@ pub fn with_start_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// )
 /// |> remora.supervised
 /// ```
-pub fn with_membership(
-  builder: Builder,
-  options: membership.Options,
-) -> Builder {
+pub fn with_membership(builder: Builder, options: membership.Options) -> Builder {
   put(builder, start_option.Membership(options))
 }
 
@@ -885,7 +887,9 @@ pub fn for_test(builder: Builder, has_peers has_peers: Bool) -> Builder {
   case election_options(builder), has_peers {
     Ok(_), True -> builder
     Ok(options), False -> with_election(builder, election.alone(options))
-    Error(Nil), _ -> with_cluster_size(builder, 1)
+    Error(Nil), True -> with_cluster_size(builder, 1)
+    Error(Nil), False ->
+      with_election(builder, election.alone(election.default_options()))
   }
   |> allow_standalone
 }
@@ -947,6 +951,9 @@ pub fn with_drain_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// reverse order. A web server then stops before the entities that it calls,
 /// and those stop before their database pool. Without this option, entities and
 /// singletons stop while all other children still run.
+///
+/// It also stops the VM with status 1 when the top supervisor gives up and
+/// `main` ends with it, so that a service manager restarts the VM.
 ///
 /// Use it under `gleam run` and in a shipment, where no OTP application stops
 /// your supervisor. It has no effect inside an application, or with `start`.
@@ -1245,9 +1252,7 @@ pub fn discovery_status() -> Result(DiscoveryStatus, Unavailable)
 /// let assert Ok(remora.CompanionUp) = process.receive(events, within: 5000)
 /// remora.unsubscribe(subscription)
 /// ```
-pub fn subscribe(
-  listener: Subject(Event),
-) -> Result(Subscription, Unavailable) {
+pub fn subscribe(listener: Subject(Event)) -> Result(Subscription, Unavailable) {
   subscription.owner(listener)
   |> subscribe_events(subscription.forward(listener))
   |> result.map(Subscription)
@@ -1285,8 +1290,7 @@ pub fn describe_start_error(error: StartError) -> String {
       "remora is already started as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
     BinaryFailed(error) -> binary.describe_binary_error(error)
-    UsageRefused(words) ->
-      "the companion rejected its options: " <> words
+    UsageRefused(words) -> "the companion rejected its options: " <> words
     NameTaken(words) -> "the companion's name is taken: " <> words
     NoEpmd(words) -> "the companion needs an epmd: " <> words
     AddressUnavailable(words) -> "the companion cannot listen: " <> words
@@ -1334,10 +1338,7 @@ pub fn describe_refresh_error(error: RefreshError) -> String {
   }
 }
 
-fn each(
-  nodes: List(#(String, error)),
-  describe: fn(error) -> String,
-) -> String {
+fn each(nodes: List(#(String, error)), describe: fn(error) -> String) -> String {
   case nodes {
     [] -> ""
     [#(_, error)] -> describe(error)

@@ -55,6 +55,24 @@ pub fn it_hands_its_state_over_test() {
   let assert Ok(Some(42)) = process.receive(starts, within: 20_000)
 }
 
+pub fn a_late_listener_hears_of_a_drain_test() {
+  let assert Ok(Nil) = remora.drain(within: 20_000)
+  let events = process.new_subject()
+  let assert Ok(subscription) = remora.subscribe(events)
+  let assert remora.Draining = next_drain_event(events)
+  let assert Ok(Nil) = remora.undrain()
+  let assert remora.Undrained = next_drain_event(events)
+  remora.unsubscribe(subscription)
+}
+
+fn next_drain_event(events: Subject(remora.Event)) -> remora.Event {
+  let assert Ok(event) = process.receive(events, within: 20_000)
+  case event {
+    remora.Draining | remora.Undrained -> event
+    _ -> next_drain_event(events)
+  }
+}
+
 pub fn calls_follow_it_through_a_move_test() {
   start_election()
   let name = tests.unique("addressed")

@@ -11,7 +11,7 @@ cases() ->
      address_in_use, usage, ends_before_ready, ends_before_the_cookie, managed_elsewhere, managed_elsewhere_and_drained, cookie_mismatch, no_companion_there, connection_ends_at_once,
      cookie_is_hidden, cookie_byte_for_byte, cookie_file, versions_agree,
      log_lines, warnings_are_seen_by_default, long_and_broken_lines, output_in_any_pieces, output_that_breaks_off,
-     vm_that_cannot_dial, killed_and_back, connected_anew, partitions_spare_it, restarts_are_limited, vm_death, vm_stop, vm_stop_drains,
+     vm_that_cannot_dial, killed_and_back, drains_are_announced, connected_anew, partitions_spare_it, restarts_are_limited, vm_death, vm_stop, vm_stop_drains,
      stops_are_quiet, frozen, frozen_and_full, out_of_reach].
 
 peers() -> shim_ct:peers(?MODULE, 2).
@@ -611,6 +611,30 @@ killed_and_back(Config) ->
                      (_) -> false end)
     end),
     rcall(Vm, shimnode, release_logs, []).
+
+%% Neither a second drain, a new connection nor a new companion is news.
+drains_are_announced(Config) ->
+    Vm = #{node := Node} = vm(Config),
+    shim_ct:with(Vm, #{call_timeout => 30_000}, fun() ->
+        {Listener, {ok, _}} = rcall(Vm, shimnode, hear, [fun remora_events:subscribe/0]),
+        Heard = fun() -> [Event || {remora_event, _, Event} <- rcall(Vm, shimnode, heard, [Listener]),
+                                   Event =:= draining orelse Event =:= undrained] end,
+        [ok = rcall(Vm, remora_cluster, drain, [10_000]) || _ <- [1, 2]],
+        shim_ct:reconnect(Vm, #{node => derived(Node)}),
+        shim_ct:gone(shim_ct:kill_companion(Vm)),
+        shim_ct:await_up(Vm),
+        ?assertEqual([draining], Heard()),
+        [ok = rcall(Vm, remora_cluster, undrain, []) || _ <- [1, 2]],
+        ok = rcall(Vm, remora_cluster, drain, [10_000]),
+        %% The VM's stream is away while this drain is cancelled.
+        ok = rcall(Vm, sys, suspend, [remora_server]),
+        true = rcall(Vm, erlang, disconnect_node, [derived(Node)]),
+        wait_until(fun() -> rcall(Vm, net_kernel, connect_node, [derived(Node)]) end, 30_000),
+        {ok, ok} = rcall(Vm, remora_door, call_node, [derived(Node), undrain, 20_000]),
+        ok = rcall(Vm, sys, resume, [remora_server]),
+        wait_until(fun() -> length(Heard()) >= 4 end, 30_000),
+        ?assertEqual([draining, undrained, draining, undrained], Heard())
+    end).
 
 %% A companion answers no challenge before its VM has said whose it is. The VM says that it can after each new connection, also
 %% one that others than remora_server make.

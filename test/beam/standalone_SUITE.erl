@@ -130,7 +130,10 @@ cluster_of_one(_) ->
     ?assertEqual({error, {raised, throw, up}}, remora_rpc:call(node(), erlang, throw, [up])),
     ?assertEqual({error, {nodedown, a@h}}, remora_rpc:call(a@h, erlang, node, [])),
     ?assertEqual({error, not_distributed}, remora_cluster:connect(a@h)),
+    {ok, Events} = remora_events:subscribe(),
     ?assertEqual(ok, remora_cluster:drain(100)),
+    ?assertEqual(ok, remora_cluster:undrain()),
+    ?assertEqual([draining, undrained], [next(Events), next(Events)]),
     {ok, Ref} = remora_membership:subscribe(),
     ok = remora_membership:event(deploy, <<"now">>),
     ?assertEqual({event, <<"nonode@nohost">>, <<"deploy">>, <<"now">>}, next(Ref)).

@@ -17,6 +17,8 @@
 %%%     one, while the companion was away, and when a Gleam subject has lost a conflict.</li>
 %%% <li>`{membership_lost, Scope, Group, Pid}': the companion refused a membership that we had before, because its
 %%%     scope is not there.</li>
+%%% <li>`draining', `undrained': a {@link remora_cluster:drain/1. drain} has begun, or was cancelled.
+%%%     Take no new work meanwhile. The drain does not wait for subscribers.</li>
 %%% </ul>
 %%%
 %%% Of discovery, while it runs ({@link remora_discovery}):
@@ -49,6 +51,7 @@
                | {connect_failed, remora_discovery:side(), node() | binary(), Reason :: atom() | binary(), Ms :: non_neg_integer()}
                | {dropped, remora_discovery:side(), node() | binary()}
                | {source_failed, Source :: binary(), Cause :: atom(), Text :: binary()}
+               | draining | undrained
                | paused | resumed | stopped.
 
 %% @doc The calling process gets `{remora_event, Ref, Event}' from here on.

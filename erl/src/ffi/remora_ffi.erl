@@ -148,8 +148,13 @@ tell_now(Forward) ->
     case remora_cluster_ffi:nodes() of
         {ok, Nodes} ->
             Up = [{node_up, Node} || Node <- Nodes, remora_mirror:node_state(Node) =/= died],
-            tell_all(Forward, [companion_up | Up]);
+            tell_all(Forward, [companion_up | Up] ++ [draining || is_drained()]);
         {error, _} -> ok
+    end.
+
+is_drained() ->
+    try remora_services:is_drained()
+    catch error:badarg -> false % remora has stopped.
     end.
 
 tell_all(Forward, Events) -> lists:foreach(fun(Event) -> is_news(Event) andalso Forward(Event) end, Events).
@@ -159,6 +164,8 @@ is_news(companion_up) -> put(companion, up) =/= up;
 is_news({companion_down, _}) -> put(companion, down), true;
 is_news({node_up, Node}) -> put({node, Node}, up) =/= up;
 is_news({node_down, Node, _}) -> erase({node, Node}), true;
+is_news(draining) -> put(draining, true) =/= true;
+is_news(undrained) -> erase(draining) =:= true;
 is_news(_) -> true.
 
 event({companion_down, Reason}) -> [{companion_down, companion_reason(Reason)}];
@@ -168,6 +175,7 @@ event({name_lost, Name, none}) -> [{name_lost, Text, none} || {ok, Text} <- [nam
 event({name_lost, Name, Holder}) -> [{name_lost, Text, {some, Holder}} || {ok, Text} <- [name_text(Name)]];
 event({membership_lost, Scope, Group, Pid}) ->
     [{membership_lost, text(Scope), Text, Pid} || {ok, Text} <- [name_text(Group)]];
+event(Drain) when Drain =:= draining; Drain =:= undrained -> [Drain];
 event(Other) -> remora_discovery_ffi:event(Other).
 
 companion_reason({exit_status, Status, Text}) ->

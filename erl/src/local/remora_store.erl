@@ -478,7 +478,10 @@ perform({refused, What, Value, Why}, State) ->
     end.
 
 %% A handle for a path is valid at one companion only, so it is made when the request is sent.
-with_handles({start_service, Service, Options}) -> remora_door:start_service(Service, Options);
+%% A test's second companion must wait for the leases of its first.
+with_handles({start_service, Service, Options}) ->
+    Outdated = [has_no_predecessor || remora_state:was_live()],
+    remora_door:start_service(Service, maps:without(Outdated, Options));
 with_handles(Call) -> Call.
 
 report({global, Name}, #global_name{pid = Pid}, {replaced, Holder}) ->
@@ -608,6 +611,7 @@ publish({News, Mirror}, Before) ->
     case lists:member(swapped, News) of
         true ->
             remora_presence:up(),
+            remora_services:announce_drain(),
             swapped(lists:foldl(fun react/2, tell_batch(News, State), News));
         false -> answer_awaiting(lists:foldl(fun react/2, tell_batch(News, State), News))
     end.

@@ -21,7 +21,7 @@
 -module(remora_services).
 
 -export([change/2, difference/4, gone/2, seen/1, unseen_is_over/2]).
--export([is_drained/0, set_drained/1, holders/1]).
+-export([is_drained/0, set_drained/1, announce_drain/0, holders/1]).
 -export([is_dead/2, member_map/1, member/2, metadata/2, is_draining/1, greatest/1, all_have/2]).
 
 -export_type([tables/0, key/0]).
@@ -97,7 +97,7 @@ change({unheld, Name, Pid}, {_, Services, _}) when is_binary(Name), is_pid(Pid) 
     true = set_holders(Name, lists:delete(Pid, holders(Name, Services)), Services),
     [{named, Name, {unheld, Name, Pid}} || was_there({held, Name, Pid}, Services)];
 change({asked_back, Name, Pid}, _) when is_binary(Name), is_pid(Pid) -> [{named, Name, {asked_back, Name, Pid}}];
-change({draining, Is}, _) when is_boolean(Is) -> set_drained(Is), [];
+change({draining, Is}, _) when is_boolean(Is) -> set_drained(Is), announce_drain(), [];
 change({abstains, none}, {_, Services, _}) ->
     [{election, {abstains, none}} || was_there(abstains, Services)];
 change({abstains, Text}, {_, Services, _}) when is_binary(Text) ->
@@ -111,6 +111,21 @@ is_drained() -> ets:member(remora_services, drained).
 -spec set_drained(boolean()) -> true.
 set_drained(true) -> ets:insert(remora_services, {drained});
 set_drained(false) -> ets:delete(remora_services, drained).
+
+%% @doc Tells subscribers if the drain has begun or ended since they were last told. A new connection
+%% repeats the state, and says nothing of a drain that was cancelled meanwhile.
+-spec announce_drain() -> ok.
+announce_drain() ->
+    case {is_drained(), ets:member(remora_services, drain_announced)} of
+        {true, false} ->
+            true = ets:insert(remora_services, {drain_announced}),
+            remora_subscriptions:event(draining);
+        {false, true} ->
+            true = ets:delete(remora_services, drain_announced),
+            remora_subscriptions:event(undrained);
+        {Same, Same} ->
+            ok
+    end.
 
 %% @doc The processes of this VM that hold a named election.
 -spec holders(Name :: binary()) -> [pid()].

@@ -121,8 +121,9 @@ request({disconnect, _}, S) -> {{error, not_connected}, S};
 request({discovery, status}, S) -> {{ok, #{state => not_configured, next_round_ms => undefined, sources => [], nodes => []}}, S};
 request({discovery, Round}, S) when Round =:= refresh; element(1, Round) =:= once -> {{ok, []}, S};
 request({discovery, {configure, _}}, S) -> {{ok, make_ref()}, S};
-request(Request, S) when Request =:= undrain; element(1, Request) =:= drain; element(1, Request) =:= discovery;
-                         element(1, Request) =:= log -> {ok, S};
+request({drain, _}, S) -> {ok, changed([{draining, true}], S)};
+request(undrain, S) -> {ok, changed([{draining, false}], S)};
+request(Request, S) when element(1, Request) =:= discovery; element(1, Request) =:= log -> {ok, S};
 request(Request, S) -> {{error, {unknown_request, Request}}, S}.
 
 spawn_for(Meta, Run) ->
