@@ -1,4 +1,4 @@
-// The compiled part of fmt for the static and the bundled program, because Debian has it only as a shared library.
+// The compiled part of fmt for the programs that are shipped, because Debian has it only as a shared library.
 #include <fmt/format-inl.h>
 
 namespace fmt::detail {

@@ -28,6 +28,10 @@ foreach(part remora_commands remora_cli)
   endif()
 endforeach()
 
+if(NOT REMORA_STATIC AND NOT APPLE)
+  include(package/libraries.cmake)
+endif()
+
 add_executable(remora_program main.cpp)
 set_target_properties(remora_program PROPERTIES OUTPUT_NAME remora)
 target_include_directories(remora_program BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})

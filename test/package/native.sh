@@ -35,6 +35,21 @@ gleam_calls_store() {
     grep -Eqx 'zipped: [0-9]{2}' "$dir/printed"
 }
 
+shared_libraries() { readelf -d "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p' | sort; }
+needs_only_its_own_libraries() {
+  shared_libraries "$root/priv/remora" >"$dir/of_companion" && grep -q libc "$dir/of_companion" &&
+    ! shared_libraries "$dir/app/build/store" | comm -23 - "$dir/of_companion" | grep -Ev '^lib(sqlite3|z)\.'
+}
+
+# It follows production.md, and runs in another directory without the build.
+shipment_calls_store() {
+  sed -i 's|^import gleam/dict$|&\nimport gleam/erlang/application|
+    s|"build/store"|{ let assert Ok(priv) = application.priv_directory("app") priv <> "/store" }|' "$dir/app/src/app.gleam" &&
+    (cd "$dir/app" && mkdir -p priv && cp build/store priv/ && "$gleam" export erlang-shipment) &&
+    mv "$dir/app/build/erlang-shipment" "$dir/shipment" && rm -r "$dir/app/build" "$dir/app/priv" &&
+    (cd / && ERL_FLAGS="-name shipped@127.0.0.1 -setcookie c$$" "$dir/shipment/entrypoint.sh" run) | grep -x 'name: Ada'
+}
+
 # An example is an indented block in a header's first comment whose last line ends a statement.
 examples_in() { # HEADER PREFIX
   awk -v prefix="$2" '
@@ -114,6 +129,8 @@ internal_headers_are_marked() {
 check "the SQLite and zlib service builds with find_package" builds_store
 check "it has at most 70 lines" test "$(wc -l <"$examples/store/store.cpp")" -le 70
 check "a Gleam application supervises and calls it" gleam_calls_store
+check "it needs no shared library that the companion does not, except SQLite and zlib" needs_only_its_own_libraries
+check "a shipment runs it from priv" shipment_calls_store
 check "the examples in the public headers compile, with pkg-config's flags" header_examples_compile
 check "an unsupported argument is one error" unsupported_type_is_one_error '[](std::vector<own>) {}'
 check "an unsupported result is one error" unsupported_type_is_one_error '[] { return std::optional<own>(); }'
