@@ -118,6 +118,21 @@ endif()
 remora_c_program(ei_check support/ei_check.c remora::ei)
 target_compile_options(ei_check PRIVATE -pthread)
 
+# What the native rows of `make bench` start.
+add_executable(wide_service bench/wide/native/service.cpp)
+target_link_libraries(wide_service PRIVATE remora::service remora_flags)
+remora_c_program(wide_plain_ei bench/wide/native/loop.c remora::ei)
+remora_c_program(wide_c_api bench/wide/native/loop.c remora::service)
+target_compile_definitions(wide_c_api PRIVATE WITH_C_API)
+set(wide_programs wide_service wide_plain_ei wide_c_api)
+if(TARGET remora::relink)
+  remora_c_program(wide_relinked bench/wide/native/loop.c remora::relink)
+  list(APPEND wide_programs wide_relinked)
+endif()
+set_target_properties(${wide_programs} PROPERTIES
+  EXCLUDE_FROM_ALL ON RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
+add_custom_target(wide_programs DEPENDS ${wide_programs})
+
 # Scripts build these. The target gives clang-tidy their flags.
 add_library(linted OBJECT EXCLUDE_FROM_ALL examples/store/store.cpp bench/native/c_node.c bench/native/nif.c bench/native/port.c)
 target_sources(linted PRIVATE otp/ei_missing.c)

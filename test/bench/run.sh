@@ -16,7 +16,7 @@
 #   BENCH_ONLY=broadcast  broadcasts beside one relay for each VM (broadcast.erl); BENCH_MODES="hidden" selects modes
 #   BENCH_ONLY=crowd      many processes join, register and exit, beside pg and syn (crowd.erl)
 #   BENCH_ONLY=room       a room of 100 in which each join and leave is announced, beside pg (room.erl)
-#   BENCH_ONLY=wide       each feature through Gleam, Erlang, the commands and HTTP, beside what a user would pick instead,
+#   BENCH_ONLY=wide       each feature through Gleam, Erlang, C++, C, the commands and HTTP, beside what a user would pick instead,
 #                         with the worst ratio of CPU time first (wide/src/wide.erl). BENCH_ROWS=REGEX selects rows by name,
 #                         REMORA_SEED=N repeats the drawn payloads, BENCH_HIDDEN=1 hides the companions, BENCH_ROUND_MS=60
 #                         is the CPU time of a round, and GLEAM_DEPS names Gleam's libraries (test/gleam/libraries.sh)

@@ -7,6 +7,9 @@ project=$1/wide
 gleam=$("$here/../../gleam/compiler.sh" --required)
 "$here/../../gleam/project.sh" "$here" "$project"
 (cd "$project" && "$gleam" build >build.log 2>&1) || { cat "$project/build.log" >&2; exit 1; }
+release=$here/../../../build/release
+cmake --build "$release" --target wide_programs >&2
+export BENCH_WIDE_PROGRAMS="$release/test/bench"
 export BENCH_WIDE_EBINS="$project/build/dev/erlang/*/ebin" REMORA_SEED="${REMORA_SEED:-random}"
 # The Erlang package in BUILD also has a module `remora`, so BUILD comes last.
 # shellcheck disable=SC2086 # a pattern of directories

@@ -5,6 +5,7 @@
 %%
 %%   wide_table                                the rows; add one there
 %%   wide_gleam*, wide_erlang, wide_operator   what they do through each interface
+%%   wide_native                               what they do through C++, C, ei and a port
 %%   wide_peers, wide_syn                      what a user would do instead
 %%   wide_payloads, wide_shapes                what they send
 %%   wide_fixtures, wide_servers, wide_vm      what they need on the VMs

@@ -27,7 +27,18 @@ targets() ->
      {wide_call, rpc_to_own_vm, "^erlang rpc call, same VM"},
      {wide_call, by_name, "^gleam call by name, 1 record$"},
      {wide_entity, send, "^gleam entity send"},
-     {wide_entity, call_64, "^gleam entity call, 1 record, 64 callers"}].
+     {wide_entity, call_64, "^gleam entity call, 1 record, 64 callers"},
+     {wide_service, one_caller, "^native service, (10 B|10 kB|1 MB)$"},
+     {wide_service, small_64, "^native service, 10 B, 64"},
+     {wide_service, medium_64, "^native service, 10 kB, 64"},
+     {wide_service, collections, "^native service, .*10,000"},
+     {wide_service, blocking, "^native blocking pool, 10 B$"},
+     {wide_gen_server, small_64, "^native gen_server, 10 B, 64"},
+     {wide_gen_server, large, "^native gen_server, 1 MB"},
+     {wide_c, one_caller, "^native (C API|relinked), 10 B$"},
+     {wide_c, small_64, "^native (C API|relinked), 10 B, 64"},
+     {wide_c, large, "^native (C API|relinked), 1 MB"},
+     {wide_call, large_rpc, "^gleam rpc call, 1 MB"}].
 
 -spec begin_run([wide_table:row()], wide_cluster:settings()) -> ok.
 begin_run(Rows, #{seed := Seed, visibility := Visibility}) ->

@@ -28,7 +28,8 @@
 -spec rows() -> [row()].
 rows() ->
     Entries = starts() ++ codecs() ++ messages() ++ rpc() ++ monitors() ++ entities() ++ names()
-        ++ groups() ++ scopes() ++ operator(10) ++ commands() ++ full_tables() ++ cluster(),
+        ++ groups() ++ scopes() ++ native() ++ operator(10) ++ commands() ++ full_tables()
+        ++ cluster(),
     [#{name => name(Name, Input), ours => Ours, peer => Peer, theirs => Theirs, input => Input}
      || {Name, Ours, Peer, Theirs, Inputs} <- Entries, Input <- Inputs].
 
@@ -165,6 +166,17 @@ lookup_among(Keys) ->
       "syn", fun wide_syn:lookup/1, [#{keys => Keys}]},
      {"erlang scope lookup among {keys}", fun wide_erlang:scope_lookup/1,
       "syn", fun wide_syn:lookup/1, [#{keys => Keys}]}].
+
+native() ->
+    Calls = payloads(["10 B", "10 kB", "1 MB", ?LARGE, ?DICT]) ++ crowded(["10 B", "10 kB"]),
+    Messages = payloads(["10 B", "10 kB", "1 MB"]) ++ crowded(["10 B"]),
+    Ei = wide_native:server_call(plain_ei),
+    [{"native service, {payload}", fun wide_native:call/1, "plain ei*", Ei, Calls},
+     {"native blocking pool, {payload}", fun wide_native:blocking_call/1,
+      "port*", wide_native:server_call(port), payloads(["10 B"]) ++ crowded(["10 B"])},
+     {"native gen_server, {payload}", wide_native:server_call(service), "plain ei*", Ei, Messages},
+     {"native C API, {payload}", wide_native:server_call(c_api), "plain ei*", Ei, Messages},
+     {"native relinked, {payload}", wide_native:server_call(relinked), "plain ei*", Ei, Messages}].
 
 operator(Names) ->
     Input = #{names => Names},
