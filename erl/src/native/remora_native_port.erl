@@ -34,7 +34,11 @@ start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
 init({Parent, Options}) ->
     process_flag(trap_exit, true),
     case start_after_predecessor(Options) of
-        {ok, State} -> {ok, watch(State)};
+        {ok, #state{name = Name, node = Node} = State} ->
+            _ = remora_native_services:claim(Node) andalso
+                remora_native_services:publish(#{name => iolist_to_binary(io_lib:format("~ts", [Name])), node => Node, state => running,
+                                                 crashes => 0, is_crash_loop => false, last_exit => none}),
+            {ok, watch(State)};
         {error, Reason} ->
             unlink(Parent),
             {stop, {shutdown, {native, Reason}}}
