@@ -12,6 +12,7 @@
 
 #include "base/utf8.hpp"
 #include "etf/builder.hpp"
+#include "etf/cursor.hpp"
 #include "etf/type.hpp"
 
 #include <boost/describe/class.hpp>
@@ -21,6 +22,7 @@
 #include <boost/mp11/algorithm.hpp>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstddef>
 #include <limits>
@@ -99,6 +101,9 @@ template <class T, class Visit>
 void each_field(Visit visit) {
   boost::mp11::mp_for_each<boost::describe::describe_members<T, boost::describe::mod_public>>(visit);
 }
+template <class T>
+constexpr std::size_t field_count =
+    boost::mp11::mp_size<boost::describe::describe_members<T, boost::describe::mod_public>>::value;
 template <class T, class Field>
 using field_type = std::remove_cvref_t<decltype(std::declval<T&>().*Field::pointer)>;
 
@@ -183,6 +188,9 @@ type const& type_of() {
 
 namespace detail {
 
+// A list of one-byte terms may be meant for large values, so its length alone reserves no more than this.
+inline constexpr std::size_t reserve_bytes_max = std::size_t{1} << 20U;
+
 // Each read() returns false if the term has another type. A value is default-constructed and then filled.
 class value_reader {
 public:
@@ -190,40 +198,52 @@ public:
 
   template <class T>
   bool read(view v, T& out) {
+    if constexpr (one_of<T, view, term>) { // It has been measured.
+      out = T(v);
+      return true;
+    } else {
+      cursor at(v);
+      return !v.empty() && read(at, out);
+    }
+  }
+
+  // After a success, the cursor is behind the term.
+  template <class T>
+  bool read(cursor& at, T& out) {
     if constexpr (one_of<T, view, term>)
-      return assign(out, std::optional(T(v)));
+      return read(at.take(), out);
     else if constexpr (std::same_as<T, std::monostate>)
-      return is_nil(v);
+      return skip_nil(at);
     else if constexpr (std::same_as<T, bool>)
-      return assign(out, v.boolean());
+      return assign(out, at.take_scalar().boolean());
     else if constexpr (whole_number<T>)
-      return read_integer(v, out);
+      return read_integer(at.take_scalar(), out);
     else if constexpr (std::floating_point<T>)
-      return read_float(v, out);
+      return read_float(at.take_scalar(), out);
     else if constexpr (std::same_as<T, std::string>)
-      return assign(out, v.text(std::numeric_limits<std::int32_t>::max()));
+      return read_text(at, out);
     else if constexpr (std::same_as<T, std::string_view> || byte_range<T>)
-      return read_binary(v, out);
+      return read_binary(at, out);
     else if constexpr (std::same_as<T, atom>)
-      return assign(out, v.atom_text());
+      return assign(out, at.take_scalar().atom_text());
     else if constexpr (std::same_as<T, pid>)
-      return assign(out, v.as_pid());
+      return assign(out, at.take_scalar().as_pid());
     else if constexpr (std::same_as<T, reference>)
-      return assign(out, v.as_reference());
+      return assign(out, at.take_scalar().as_reference());
     else if constexpr (declared_enum<T>)
-      return read_enum(v, out);
+      return read_enum(at.take_scalar(), out);
     else if constexpr (declared<T>)
-      return read_struct(v, out);
+      return read_struct(at, out);
     else if constexpr (is_a<T, std::vector>)
-      return read_list(v, out);
+      return read_list(at, out);
     else if constexpr (is_a<T, std::optional>)
-      return read_optional(v, out);
+      return read_optional(at, out);
     else if constexpr (map_like<T>)
-      return read_map(v, out);
+      return read_map(at, out);
     else if constexpr (tuple_like<T>)
-      return read_tuple(v, out, std::make_index_sequence<std::tuple_size_v<T>>());
+      return read_tuple(at, out, std::make_index_sequence<std::tuple_size_v<T>>());
     else if constexpr (is_a<T, std::variant>)
-      return read_variant(v, out, std::make_index_sequence<std::variant_size_v<T>>());
+      return read_variant(at, out, std::make_index_sequence<std::variant_size_v<T>>());
     else {
       static_assert(sizeof(T) == 0, "remora cannot make this type from a term: declare it with REMORA_MAP, "
                                     "REMORA_RECORD or REMORA_ENUM, or take an etf::view.");
@@ -244,7 +264,21 @@ private:
     return found.has_value();
   }
 
-  static bool is_nil(view v) { return v.is_atom("nil") || v.is_atom("undefined"); }
+  static bool skip_nil(cursor& at) { return at.skip_atom("nil") || at.skip_atom("undefined"); }
+
+  template <class T>
+  static void reserve(T& out, std::size_t count) {
+    if constexpr (requires { out.reserve(count); })
+      out.reserve(std::min(count, reserve_bytes_max / sizeof(typename T::value_type)));
+  }
+
+  static bool read_text(cursor& at, std::string& out) {
+    auto const bytes = at.take_binary();
+    if (!bytes) return assign(out, at.take().text(std::numeric_limits<std::int32_t>::max()));
+    if (!base::is_utf8(base::as_text(*bytes))) return false;
+    out = std::string(base::as_text(*bytes)); // The constructor is faster than assign().
+    return true;
+  }
 
   template <class T>
   static bool read_integer(view v, T& out) {
@@ -267,8 +301,8 @@ private:
   }
 
   template <class T>
-  static bool read_binary(view v, T& out) {
-    auto const bytes = v.binary();
+  static bool read_binary(cursor& at, T& out) {
+    auto const bytes = at.take_binary();
     if (!bytes) return false;
     auto const* const first = reinterpret_cast<typename T::value_type const*>(bytes->data());
     out = T(first, first + bytes->size());
@@ -286,102 +320,134 @@ private:
   }
 
   template <class T>
-  bool read_struct(view v, T& out) {
+  bool read_struct(cursor& at, T& out) {
     if (depth_ == struct_depth_max) return false;
     ++depth_;
     bool const is_record = in_ == dialect::gleam || declaration_of<T>.form == type::kind::record;
-    bool const fits = is_record ? read_record(v, out) : read_fields(v, out);
+    bool const fits = is_record ? read_record(at, out) : read_fields(at, out);
     --depth_;
     return fits;
   }
 
   template <class T>
-  bool read_record(view v, T& out) {
-    using fields = boost::describe::describe_members<T, boost::describe::mod_public>;
-    auto const parts = v.tuple<boost::mp11::mp_size<fields>::value + 1>();
-    bool fits = parts && (*parts)[0].is_atom(type_of<T>().name);
-    std::size_t index = 0;
+  bool read_record(cursor& at, T& out) {
+    bool fits = at.enter_tuple(field_count<T> + 1) && at.skip_atom(type_of<T>().name);
+    each_field<T>([&](auto field) { fits = fits && this->read_field(field.name, &at, out.*field.pointer); });
+    return fits;
+  }
+
+  // The fields are read in the order of their declaration, so that an error does not depend on the order of the keys.
+  template <class T>
+  bool read_fields(cursor& at, T& out) {
+    auto const count = at.enter_map();
+    if (!count) return false;
+    std::array<std::optional<cursor>, field_count<T>> values;
+    bool fits = declaration_of<T>.form != type::kind::elixir_struct;
+    for (std::uint32_t i = 0; i < *count; ++i) {
+      auto const key = at.take().atom_text();
+      auto value = values.begin();
+      each_field<T>([&](auto field) {
+        if (key == field.name) *value = at;
+        ++value;
+      });
+      auto const taken = at.take();
+      fits = fits || (key == "__struct__" && taken.is_atom(declaration_of<T>.module));
+    }
+    auto next = values.begin();
     each_field<T>([&](auto field) {
-      fits = fits && this->read_field(field.name, (*parts)[++index], out.*field.pointer);
+      auto& value = *next++;
+      if (fits && (value || !is_a<field_type<T, decltype(field)>, std::optional>))
+        fits = this->read_field(field.name, value ? &*value : nullptr, out.*field.pointer);
     });
     return fits;
   }
 
   template <class T>
-  bool read_fields(view v, T& out) {
-    auto const map = v.map();
-    bool fits = map && (declaration_of<T>.form != type::kind::elixir_struct ||
-                        map->find("__struct__").value_or(view()).is_atom(declaration_of<T>.module));
-    each_field<T>([&](auto field) {
-      if (!fits) return;
-      auto const value = map->find(field.name);
-      if (value || !is_a<field_type<T, decltype(field)>, std::optional>)
-        fits = this->read_field(field.name, value, out.*field.pointer);
-    });
-    return fits;
-  }
-
-  template <class T>
-  bool read_field(char const* name, std::optional<view> v, T& out) {
-    if (v && read(*v, out)) return true;
-    if (wrong_field_.empty()) wrong_type_ = &type_of<T>();
-    wrong_field_ = wrong_field_.empty() ? name : name + ("." + wrong_field_);
+  bool read_field(char const* name, cursor* at, T& out) {
+    if (at != nullptr && read(*at, out)) return true;
+    note_wrong_field(name, type_of<T>());
     return false;
+  }
+
+  void note_wrong_field(char const* name, type const& expected) {
+    if (wrong_field_.empty()) wrong_type_ = &expected;
+    wrong_field_ = wrong_field_.empty() ? name : name + ("." + wrong_field_);
   }
 
   // ei's users often encode a list cell by cell, so a tail may be a list.
   template <class T>
-  bool read_list(view v, T& out) {
+  bool read_list(cursor& at, T& out) {
     out.clear();
-    for (auto list = v.list(); list; list = list->tail().list()) {
-      if (list->left() == 0) return true;
-      while (auto const item = list->next()) {
-        typename T::value_type value{};
-        if (!read(*item, value)) return false;
-        out.push_back(std::move(value));
-      }
+    while (auto const count = at.enter_list()) {
+      if (out.empty()) reserve(out, *count);
+      for (std::uint32_t i = 0; i < *count; ++i)
+        if (!read_item(at, out)) return false;
     }
-    return false;
+    if (at.skip_nil()) return true;
+    auto string = at.take_scalar().list();
+    if (!string) return false;
+    if (out.empty()) reserve(out, string->left());
+    while (auto const character = string->next())
+      if (cursor item(*character); !read_item(item, out)) return false;
+    return true;
   }
 
   template <class T>
-  bool read_optional(view v, std::optional<T>& out) {
+  bool read_item(cursor& at, T& out) {
+    if constexpr (std::same_as<typename T::value_type, bool>) {
+      bool value = false;
+      if (!read(at, value)) return false;
+      out.push_back(value);
+      return true;
+    } else {
+      return read(at, out.emplace_back());
+    }
+  }
+
+  template <class T>
+  bool read_optional(cursor& at, std::optional<T>& out) {
     out.reset();
-    if (in_ != dialect::gleam) return is_nil(v) || read(v, out.emplace());
-    auto const some = v.tuple<2>();
-    return v.is_atom("none") || (some && (*some)[0].is_atom("some") && read((*some)[1], out.emplace()));
+    if (in_ != dialect::gleam) return skip_nil(at) || read(at, out.emplace());
+    return at.skip_atom("none") || (at.enter_tuple(2) && at.skip_atom("some") && read(at, out.emplace()));
   }
 
   // Two keys that become equal, such as "a" and <<"a">>, would lose a value.
   template <class T>
-  bool read_map(view v, T& out) {
-    auto map = v.map();
-    if (!map) return false;
+  bool read_map(cursor& at, T& out) {
+    auto const count = at.enter_map();
+    if (!count) return false;
     out.clear();
-    auto const count = map->left();
-    while (auto const entry = map->next()) {
+    reserve(out, *count);
+    for (std::uint32_t i = 0; i < *count; ++i) {
       typename T::key_type key{};
       typename T::mapped_type value{};
-      if (!read(entry->key, key) || !read(entry->value, value)) return false;
+      if (!read(at, key) || !read(at, value)) return false;
       out.emplace(std::move(key), std::move(value));
     }
-    return out.size() == count;
+    return out.size() == *count;
   }
 
   template <class T, std::size_t... I>
-  bool read_tuple(view v, [[maybe_unused]] T& out, std::index_sequence<I...>) {
-    auto const parts = v.tuple<sizeof...(I)>();
-    return parts && (read((*parts)[I], std::get<I>(out)) && ...);
+  bool read_tuple(cursor& at, [[maybe_unused]] T& out, std::index_sequence<I...>) {
+    return at.enter_tuple(sizeof...(I)) && (read(at, std::get<I>(out)) && ...);
   }
 
   template <class T, std::size_t... I>
-  bool read_variant(view v, T& out, std::index_sequence<I...>) {
-    if (in_ != dialect::gleam) // An alternative that does not fit is no wrong field.
-      return ((read(v, out.template emplace<I>()) || (wrong_field_.clear(), false)) || ...);
-    auto const pair = v.tuple<2>();
-    auto const tag = pair ? (*pair)[0] : v;
-    auto const value = pair ? (*pair)[1] : view(base::as_bytes("w\3nil"));
+  bool read_variant(cursor& at, T& out, std::index_sequence<I...>) {
+    if (in_ != dialect::gleam) return (read_alternative(at, out.template emplace<I>()) || ...);
+    cursor bare(view(base::as_bytes("w\3nil")));
+    auto& value = at.enter_tuple(2) ? at : bare;
+    auto const tag = at.take_scalar();
     return ((tag.is_atom(type_of<T>().labels[I]) && read(value, out.template emplace<I>())) || ...);
+  }
+
+  template <class T>
+  bool read_alternative(cursor& at, T& out) {
+    auto const begin = at;
+    if (read(at, out)) return true;
+    at = begin;
+    wrong_field_.clear(); // An alternative that does not fit is no wrong field.
+    return false;
   }
 
   dialect in_;
@@ -504,15 +570,21 @@ private:
   dialect in_;
 };
 
+// Source is a view or a cursor.
+template <class T, class Source>
+T decode_from(Source source, dialect in) {
+  T out{};
+  value_reader reader(in);
+  if (!reader.read(source, out)) throw type_mismatch(reader.mismatch(type_of<T>()));
+  return out;
+}
+
 } // namespace detail
 
 // Throws type_mismatch. Views in the result point into the term.
 template <class T>
 T decode(view v, dialect in = dialect::erlang) {
-  T out{};
-  detail::value_reader reader(in);
-  if (!reader.read(v, out)) throw type_mismatch(reader.mismatch(type_of<T>()));
-  return out;
+  return detail::decode_from<T>(v, in);
 }
 
 // Throws invalid_term.

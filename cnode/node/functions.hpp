@@ -59,10 +59,10 @@ std::array<etf::view, N> spread(etf::view arguments) {
   return out;
 }
 
-template <class T>
-T decode_argument(etf::view v, std::size_t position = 1, etf::dialect in = etf::dialect::erlang) {
+template <class T, class Source>
+T decode_argument(Source source, std::size_t position = 1, etf::dialect in = etf::dialect::erlang) {
   try {
-    return etf::decode<T>(v, in);
+    return etf::detail::decode_from<T>(source, in);
   } catch (etf::type_mismatch const& e) {
     raise_badarg(position, e.what());
   }
@@ -101,7 +101,7 @@ struct typed_call {
 
   template <std::size_t... I>
   static values decode(etf::view arguments, [[maybe_unused]] etf::dialect in, std::index_sequence<I...>) {
-    [[maybe_unused]] auto const given = spread<sizeof...(I)>(arguments);
+    [[maybe_unused]] auto const given = etf::cursors_of<sizeof...(I)>(arguments);
     return values{decode_argument<std::decay_t<Parameters>>(given[I], I + 1, in)...};
   }
 
