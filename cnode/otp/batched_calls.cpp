@@ -13,9 +13,14 @@ namespace remora::otp {
 
 namespace {
 
-constexpr std::size_t batched_calls_max = 4096; // Further calls use erpc, which can pause the connection.
-constexpr std::size_t batched_reply_bytes_max = 1024; // A larger reply gets a process of its own.
-constexpr std::size_t batch_room_min = 16U << 20U;    // The largest batch fits several times.
+constexpr std::size_t batched_calls_max = 4096;    // Further calls use erpc, which can pause the connection.
+constexpr std::size_t kept_bytes_max = 64U << 20U; // The same holds for the arguments of unfinished calls.
+// No term of this size exceeds the reader's limits, which would drop the message without a reply.
+constexpr std::size_t single_call_bytes_max = 1'900'000;
+// A larger reply gets a process of its own, and so does each one after a full answer.
+constexpr std::size_t batched_reply_bytes_max = 32U << 10U;
+constexpr std::size_t answer_bytes_max = 2U << 20U;
+constexpr std::size_t batch_room_min = 16U << 20U; // The largest batch fits several times.
 // Monitoring a caller costs two signals, which a short call saves.
 constexpr auto caller_monitor_delay = std::chrono::milliseconds(10);
 // A slow batch returns to the event loop, which has the results of the pool and other peers' requests.
@@ -51,9 +56,12 @@ public:
       if (!message) continue;
       if (auto batch = (*message)->list()) {
         step_began_ = me.node().now();
-        while (batch->left() > 0) co_await run_calls(*batch->next());
+        while (batch->left() > 0) co_await run_calls(*message, *batch->next());
         answer_batch();
         co_await me.node().yield(me.raw()); // The next batch may be here already.
+      } else if (auto const single = (*message)->tuple<4>()) {
+        co_await run_single(*message, *single);
+        co_await me.node().yield(me.raw());
       } else if (auto const cancel = (*message)->tuple<2>()) {
         abandon((*cancel)[1].as_reference());
       } else if (auto const down = (*message)->tuple<5>()) {
@@ -68,6 +76,7 @@ private:
   struct call {
     etf::pid caller;
     node::process* worker;
+    std::size_t bytes;
     std::optional<etf::reference> monitor{};
   };
 
@@ -76,31 +85,61 @@ private:
     etf::term value; // It is empty if a worker replies.
   };
 
-  // These are calls of one function.
-  node::task<> run_calls(etf::view group) {
-    auto const fields = required(group.tuple<4>());
-    auto const module = etf::atom::recent(required(fields[0].atom_text()));
-    auto const function = etf::atom::recent(required(fields[1].atom_text()));
+  struct callee {
+    etf::atom module;
+    etf::atom function;
+  };
+
+  callee begin_calls(std::array<etf::view, 4> const& fields) {
     me_->set_leader(required(fields[2].as_pid())); // Workers inherit it.
-    auto& node = me_->node();
+    return {etf::atom::recent(required(fields[0].atom_text())),
+            etf::atom::recent(required(fields[1].atom_text()))};
+  }
+
+  // These are calls of one function.
+  node::task<> run_calls(etf::term batch, etf::view group) {
+    auto const fields = required(group.tuple<4>());
+    auto const to = begin_calls(fields);
     for (auto requests = required(fields[3].list()); requests.left() > 0;) {
       if (!replies_.empty()) co_await pause_between_calls();
-      node.write_soon(me_->raw(), batcher_.node); // Any call may block this thread.
       auto const request = required(requests.next()->tuple<3>());
-      etf::term const arguments(request[2]); // A part of the batch would keep all of it in memory.
-      if (calls_.size() >= batched_calls_max || node.process_count() >= node.options().limits.processes_max) {
-        replies_.push_back({request[0], etf::make(etf::am("unbatched"))});
-      } else if (node.functions().is_immediate(module.text(), function.text(),
-                                               required(arguments->list()).left())) {
-        auto const result = co_await call_function(*me_, module, function, arguments);
-        if (result.ended == outcome::how::returned && result.value.size() <= batched_reply_bytes_max)
-          replies_.push_back({request[0], etf::make(etf::tup(ok_, result.value))});
-        else
-          start(request, std::bind_front(end_call, result));
-      } else {
-        start(request, std::bind_front(make_call, module, function, arguments));
-      }
+      auto const room = answer_bytes_ < answer_bytes_max ? batched_reply_bytes_max : 0;
+      auto value = co_await run_call(to, request, batch, room);
+      answer_bytes_ += value.size();
+      replies_.push_back({request[0], std::move(value)});
     }
+  }
+
+  node::task<> run_single(etf::term message, std::array<etf::view, 4> fields) {
+    auto const to = begin_calls(fields);
+    auto const request = required(fields[3].tuple<3>());
+    auto const value = co_await run_call(to, request, message, single_call_bytes_max);
+    if (value.empty() || !me_->node().connected(batcher_.node.text())) co_return;
+    me_->send(alias_in(request[0]), etf::make(etf::tup(request[0], value)));
+    me_->node().write_now(batcher_.node);
+  }
+
+  // Returns the reply, which is empty if a worker sends it.
+  node::task<etf::term> run_call(callee const& to, std::array<etf::view, 3> const& request,
+                                 etf::term const& message, std::size_t result_bytes_max) {
+    auto& node = me_->node();
+    node.write_soon(me_->raw(), batcher_.node); // Any call may block this thread.
+    if (calls_.size() >= batched_calls_max || node.process_count() >= node.options().limits.processes_max)
+      co_return etf::make(etf::am("unbatched"));
+    auto arguments = message.part(request[2]);
+    auto const arity = required(arguments->list()).left();
+    if (node.functions().is_immediate(to.module.text(), to.function.text(), arity)) {
+      auto const result = co_await call_function(*me_, to.module, to.function, arguments);
+      if (result.ended == outcome::how::returned && result.value.size() <= result_bytes_max)
+        co_return etf::make(etf::tup(ok_, result.value));
+      start(request, std::bind_front(end_call, result));
+    } else {
+      if (kept_bytes_ > kept_bytes_max) co_return etf::make(etf::am("unbatched"));
+      // A small part would keep all of the batch in memory.
+      if (arguments.size() < message.size() / 2) arguments = etf::term(request[2]);
+      start(request, std::bind_front(make_call, to.module, to.function, arguments));
+    }
+    co_return etf::term();
   }
 
   node::task<> pause_between_calls() {
@@ -128,6 +167,7 @@ private:
         answer.copy(replies_[i].value);
     }
     replies_.clear();
+    answer_bytes_ = 0;
     if (node.connected(batcher_.node.text())) me_->send(batcher_, answer.nil().take(), false);
     node.write_now(batcher_.node);
   }
@@ -143,11 +183,12 @@ private:
     auto const alias = alias_in(request[0]);
     auto const caller = required(request[1].as_pid());
     if (caller.node != batcher_.node || calls_.contains(alias)) node::raise_error("badarg");
-    auto& worker = *me_->node().find_process(
-        required(me_->spawn_for(me_->speaker(), request[2].bytes().size(), std::move(work))));
+    auto const bytes = request[2].bytes().size();
+    auto& worker =
+        *me_->node().find_process(required(me_->spawn_for(me_->speaker(), bytes, std::move(work))));
     worker.on_exit.emplace_back(std::bind_front(&batch_server::finish, shared_from_this(), alias));
-    calls_.emplace(alias, call{caller, &worker});
-    replies_.push_back({request[0], {}});
+    calls_.emplace(alias, call{caller, &worker, bytes});
+    kept_bytes_ += bytes;
     if (!monitor_at_) monitor_at_ = me_->node().now() + caller_monitor_delay;
   }
 
@@ -155,7 +196,9 @@ private:
     if (!worker.raw().is_abandoned && !worker.node().exits_unseen(worker.raw()) &&
         worker.node().connected(alias.node.text()))
       worker.send(alias, etf::make(etf::tup(alias, etf::tup(etf::am("exited"), reason))));
-    auto const monitor = calls_.extract(alias).mapped().monitor;
+    auto const ended = calls_.extract(alias);
+    kept_bytes_ -= ended.mapped().bytes;
+    auto const& monitor = ended.mapped().monitor;
     if (monitor && aliases_by_monitor_.erase(*monitor) > 0 && me_) me_->demonitor(*monitor, false);
   }
 
@@ -186,6 +229,8 @@ private:
   std::optional<base::time_point> monitor_at_;
   base::time_point step_began_; // A write advances the node's time, so that cannot tell.
   std::vector<reply> replies_;  // There is one for each call of this batch so far.
+  std::size_t answer_bytes_ = 0;
+  std::size_t kept_bytes_ = 0;
   etf::atom ok_{"ok"};
   etf::atom later_{"later"};
 };
@@ -206,6 +251,7 @@ etf::term serve_batches(node::self me, etf::pid const& batcher) {
 
 void install_batched_calls(node::core& node) {
   node.functions().add("remora", "serve_batches", serve_batches);
+  node.functions().add("remora", "single_call_bytes_max", [] { return single_call_bytes_max; });
 }
 
 } // namespace remora::otp
