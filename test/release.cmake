@@ -11,7 +11,7 @@ foreach(target ${fuzz_targets})
 endforeach()
 
 # This repeats the quick tests that depend most on the system, with a ctest of its own that uses the whole machine.
-set(system_tests "^(unit\\..*|suite\\.(c_node|discovery|epmd|handshake|io|native|orphan|owner_socket|pressure|program|service|shim|shim_guard|suspend|tls|vm_life))$")
+set(system_tests "^(unit\\..*|suite\\.(c_node|discovery|epmd|handshake|io|native|native_restart|orphan|owner_socket|pressure|program|service|shim|shim_guard|suspend|tls|vm_life))$")
 set(posix ${PROJECT_SOURCE_DIR}/build/posix)
 remora_test(setup.posix release 1000 BUILDS PROVIDES posix RUN test/release/build.sh posix all)
 remora_test(posix release 100 ALONE NEEDS posix

@@ -23,7 +23,7 @@ namespace remora {
 namespace {
 
 constexpr auto service_exit_time =
-    std::chrono::seconds(5); // A supervisor allows the same (remora_program.erl).
+    std::chrono::seconds(5); // A supervisor allows the same (remora_native_child.erl).
 
 void prepare_checked(runtime& node, std::function<void(runtime&)> const& prepare) {
   if (prepare) prepare(node);

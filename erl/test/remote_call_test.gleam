@@ -26,6 +26,14 @@ pub fn errors_say_that_the_function_may_have_run_test() {
     |> list.all(string.contains(_, "the function may have run"))
 }
 
+pub fn a_native_service_that_was_never_started_has_not_run_test() {
+  tests.together()
+  let service = native.new("never", "")
+  let assert Error(native.NotDelivered) =
+    native.call_unchecked(service, "m", "f", #())
+  let assert Error(native.NotSupervised) = native.restart(service)
+}
+
 pub fn a_result_is_decoded_test() {
   tests.together()
   let assert Ok(6) = typed("lists", "sum", [tests.term([1, 2, 3])], decode.int)

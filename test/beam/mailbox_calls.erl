@@ -91,7 +91,7 @@ messages(#{key := K, new := New, server := Server, far := Far, far_text := FarTe
     Write = {remora_groups, [{join, [K, Silent]}]},
     Nodes = [Far, node()],
     Texts = [FarText, <<"erlang">>, <<"node">>, []],
-    Unbatched = binary:copy(<<"/.">>, 1_000), % This long path exists.
+    [Single, Unbatched] = [<<0:Bytes/unit:8>> || Bytes <- [100_000, 2_000_000]],
     [Write,
      {remora_messaging,
       [{send, [Server, hello]}, {send_name, [server, hello]}, {send_batch, [[{Server, hello}]]},
@@ -116,8 +116,10 @@ messages(#{key := K, new := New, server := Server, far := Far, far_text := FarTe
      {remora_subjects, [{relay, [New(), fun accept/1, fun erlang:send/2]}]},
      {remora_shared_ffi, [{actors, [[{Server, []}, {Silent, []}]]}]},
      {remora_native,
-      [{node, [service]}, {call, [service, m, same, [1]]}, {call, [service, m, exists_or_block, [Unbatched], ?WAIT]}]},
-     {remora_native_ffi, [{call, [<<"service">>, <<"m">>, <<"exists_or_block">>, {Unbatched}, ?WAIT]}]}].
+      [{node, [service]}, {call, [service, m, same, [1]]}, {call, [service, m, size, [Unbatched], ?WAIT]}]},
+     {remora_native_ffi,
+      [{call, [<<"service">>, <<"m">>, <<"size">>, {Single}, ?WAIT]},
+       {call, [<<"never">>, <<"m">>, <<"same">>, {1}, ?WAIT], {error, not_delivered}}]}].
 
 cluster(#{new := New, far := Far, far_text := FarText}) ->
     [{remora, [{nodes, []}, {status, []}, {subscribe, []}, undo(unsubscribe)]},
@@ -245,8 +247,8 @@ exempt() ->
        {remora_log, "set_backend/1 set_level/1"},
        {remora_membership, "start_service/0 start_service/1 stop_service/0"},
        {remora_membership_ffi, "start/1 stop/0"},
-       {remora_native, "child_spec/1 start_link/1"},
-       {remora_native_ffi, "start/5"},
+       {remora_native, "child_spec/1 restart/1 start_link/1"},
+       {remora_native_ffi, "restart/1 start/5"},
        {remora_options, "arguments/1 check/1 companion_name/1 drain_max/0 seal/1 wants_cookie/1"},
        {remora_retry, "pause/0"},
        {remora_scope, "start/1 start/2 stop/1"},

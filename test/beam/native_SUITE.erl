@@ -7,9 +7,9 @@
 -define(WAIT, 30_000).
 
 cases() ->
-    [converts_types, refuses_wrong_types, speaks_gleam, failures_cost_one_call, crashes_are_logged, blocking_work_is_bounded,
-     killed_while_blocked, async_server, slow_handler_warns, is_supervised, cookie_is_no_argument, start_errors, describes_erlang,
-     ei_loop_before_and_after, c_api, discovery_and_tls].
+    [converts_types, calls_of_every_size, refuses_wrong_types, speaks_gleam, failures_cost_one_call, crashes_are_logged,
+     blocking_work_is_bounded, killed_while_blocked, async_server, slow_handler_warns, is_supervised, cookie_is_no_argument, start_errors,
+     describes_erlang, ei_loop_before_and_after, c_api, discovery_and_tls].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
 
@@ -31,6 +31,14 @@ converts_types(Config) ->
         ?assertEqual(nil, call('Elixir.T', optional, [nil])),
         ?assertEqual(<<"ab">>, call(t, text, [["a", <<"b">>]])),
         ?assertEqual([1, 2], [call(t, count, []), call(t, count, [])])
+    end).
+
+%% The sizes lie around the limits of batches and of single calls, and together they are more than may wait.
+calls_of_every_size(Config) ->
+    with_service(Config, fun() ->
+        Sizes = [1_899_000, 1_901_000 | [Size || _ <- lists:seq(1, 100), Size <- [0, 2_000, 32_700, 32_800, 200_000]]],
+        Echo = fun(Size) -> Data = rand:bytes(Size), call(t, bytes, [Data]) =:= Data end,
+        ?assertEqual([true], lists:usort(remora_ct:pmap(Echo, Sizes)))
     end).
 
 refuses_wrong_types(Config) ->
@@ -148,8 +156,7 @@ is_supervised(Config) ->
         ok = call(io, say, [<<"a plain line">>]),
         await_log("a plain line"),
         ?assertError({erpc, noconnection}, call(fail, abort, [])),
-        await_log("exited by signal 6"),
-        wait_until(fun() -> is_integer(catch call(os, getpid, [])) end, ?WAIT),
+        await_log("exited on signal 6 (SIGABRT)"),
         Second = remora_process:of_number(call(os, getpid, [])),
         Server = monitor(process, {patient, remora_native:node(s)}),
         1 = call(t, u8, [1]),

@@ -22,7 +22,7 @@ release_cases() ->
      traces_have_no_arguments].
 
 program_cases() ->
-    [children_inherit_nothing, exit_is_noticed_despite_a_child, ends_with_its_vm, crash_handlers_run, can_be_debugged,
+    [children_inherit_nothing, ends_with_its_vm, crash_handlers_run, can_be_debugged,
      slow_reader_gets_everything, streaming_example, wrong_thread_fails, large_calls_are_admitted, large_reasons_fail_one_call,
      hooks_are_added, duplicates_are_refused, permanent_server_ends_the_service, batching_resumes, colliding_names_are_refused,
      restarts_after_a_killed_child, stopped_service_is_unreachable].
@@ -45,7 +45,11 @@ batches_behave_as_erpc(Config) ->
                           {same, [1 | 2], ?WAIT}, {missing, [], ?WAIT}, {leader, [], ?WAIT}, {kill, [], ?WAIT},
                           {size, [<<1>>], ?WAIT}, {wait_for_stop, [], 20}]
                 ++ [{raise, [Class, Bytes], ?WAIT} || Class <- [0, 1, 2], Bytes <- [1, 100_000]]],
-        ?assertNot(call(is_batched, [<<0:100_000>>])),
+        ?assertEqual([true, true, false], [call(is_batched, [<<0:Size/unit:8>>]) || Size <- [10_000, 1_000_000, 2_000_000]]),
+        Padding = lists:duplicate(20_000, <<>>), % With it, a call travels by itself.
+        [?assertEqual(Outcome(fun() -> erpc:call(service_node(), m, F, A) end), Outcome(fun() -> call(F, A) end))
+         || {F, A} <- [{exists_or_block, [["/" | Padding]]}, {same, [Padding]}, {missing, [Padding]},
+                       {output_of, ["echo", [binary:copy(<<"x">>, 100_000)]]}]],
         Slow = spawn(fun() -> call(wait_for_stop, []) end),
         Numbers = lists:seq(1, 200),
         ?assertEqual(Numbers, remora_ct:pmap(fun(N) -> call(same, [N]) end, Numbers)),
@@ -169,7 +173,7 @@ let_calls_time_out(remora_native) ->
     Service = #{os_pid => call(pid, [])},
     remora_ct:freeze(Service),
     TimeOut(wait_for_stop, []),
-    TimeOut(size, [<<0:100_000>>]), % This is too large for a batch.
+    [TimeOut(size, [<<0:Size/unit:8>>]) || Size <- [100_000, 3_000_000]], % These are too large for a batch.
     remora_ct:thaw(Service).
 
 sends_keep_their_order(Config) ->
@@ -244,16 +248,6 @@ children_inherit_nothing(Config) ->
         ?assertEqual({0, 0}, {Blocked, Ignored band (1 bsl 12 bor 1 bsl 14)}) % These are SIGPIPE and SIGTERM.
     end).
 
-%% The child keeps the service's standard output, and ends when the port is closed.
-exit_is_noticed_despite_a_child(Config) ->
-    Program = program(Config),
-    with_service(Config, fun() ->
-        0 = call(shell, ["while sleep 1 && echo alive; do :; done &"]),
-        ?assertError({erpc, noconnection}, call(signal, [9])),
-        await_exit(),
-        gen_server:stop(start(Program, []))
-    end).
-
 %% The old program is stuck, so it is still connected and has the name when the next one starts.
 restarts_after_a_killed_child(Config) ->
     Program = program(Config),
@@ -296,7 +290,7 @@ ends_with_its_vm(Config) ->
 crash_handlers_run(Config) ->
     [with_service(Config, fun() ->
         ?assertError({erpc, noconnection}, call(signal, [Signal])),
-        ?assertMatch({exit_status, 70, _}, await_exit())
+        await_log("exited with exit status 70")
     end) || Signal <- [6, 11]].
 
 can_be_debugged(Config) ->
@@ -348,8 +342,8 @@ permanent_server_ends_the_service(Config) ->
         spawn(fun() -> catch call(shell, [<<"echo stuck; exec >&- 2>&-; while kill -0 $PPID; do sleep 0.1; done">>]) end),
         await_log("stuck"),
         ?assertExit({{badarg, _}, _}, gen_server:call({permanent, service_node()}, crash, ?WAIT)),
-        {exit_status, 1, LastLine} = await_exit(),
-        assert_contains(LastLine, "permanent ended")
+        await_log("permanent ended"),
+        await_log("exited with exit status 1")
     end).
 
 traces_have_no_arguments(Config) ->
@@ -395,8 +389,6 @@ service_node() -> remora_native:node(s).
 call(Function, Arguments) -> remora_native:call(s, m, Function, Arguments, ?WAIT).
 
 await_batching() -> wait_until(fun() -> call(is_batched, [small]) end, ?WAIT).
-
-await_exit() -> receive {'EXIT', _, {shutdown, {native, Reason}}} -> Reason after ?WAIT -> error(still_running) end.
 
 process_count() -> length(remora_native:call(s, erlang, processes, [], ?WAIT)).
 

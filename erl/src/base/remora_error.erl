@@ -56,6 +56,7 @@ text({Delivery, _} = Error) when Delivery =:= not_delivered; Delivery =:= maybe_
     [string:titlecase(remora_entity_error:format(Error)), "."];
 text({bad_option, Key, Why}) -> ["The option ", term(Key), " of the entities ", Why, "."];
 text({native, not_distributed}) -> "A native service needs a distributed VM. Start the VM with -name or -sname.";
+text({native, not_supervised}) -> "No child of this VM supervises the native service.";
 text({native, {bad_option, Key, Why}}) -> ["The option ", term(Key), " of the native service ", Why, "."];
 text({native, {not_started, Program, Reason}}) ->
     ["The native service ", term(Program), " cannot be run: ", file:format_error(Reason), "."];

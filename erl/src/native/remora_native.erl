@@ -2,11 +2,11 @@
 %%% and epmd, but no companion.
 %%%
 %%% The service gets this VM's cookie, TLS options and distribution settings. Its output goes to `logger' with the metadata
-%%% `remora => native'. When it exits, so does the child, and the supervisor restarts both. When the child or the VM stops, the
-%%% service shuts down gracefully; it is ended after 5 s, even if the VM was killed.
+%%% `remora => native'. When it exits, the child restarts it with backoff, so the supervisor sees only a failed first start.
+%%% When the child or the VM stops, the service shuts down gracefully; it is ended after 5 s, even if the VM was killed.
 -module(remora_native).
 
--export([child_spec/1, start_link/1, node/1, call/4, call/5]).
+-export([child_spec/1, start_link/1, restart/1, node/1, call/4, call/5]).
 -export([format_error/2]).
 -export_type([options/0, service/0, start_error/0]).
 
@@ -43,8 +43,13 @@ start_link(Given) ->
     case {[{bad_option, Key, Why} || {Key, Value} <- maps:to_list(Options), Why <- check(Key, Value)], is_alive()} of
         {[First | _], _} -> {error, {shutdown, {native, First}}};
         {[], false} -> {error, {shutdown, {native, not_distributed}}};
-        {[], true} -> remora_native_port:start_link(Options#{node => ?MODULE:node(maps:get(name, Options))})
+        {[], true} ->
+            #{name := Name} = Options,
+            remora_native_child:start_link(Options#{name := to_binary(Name), node => ?MODULE:node(Name)})
     end.
+
+to_binary(Name) when is_atom(Name) -> atom_to_binary(Name);
+to_binary(Name) -> Name.
 
 check(name, Name) when is_atom(Name) -> check(name, atom_to_binary(Name));
 check(name, Name) ->
@@ -62,28 +67,26 @@ is_text(Term) ->
     catch error:badarg -> false
     end.
 
+%% @doc Replaces the program of a service that this VM supervises, and returns when the new one can be called. The old one is
+%% killed if it has not exited after 2 s. If the new one fails to start, the child keeps trying.
+%% {@link remora_error:format/1} explains an error.
+-spec restart(service()) -> ok | {error, {native, not_supervised | start_error()}}.
+restart(Service) -> remora_native_child:restart(remora_native_services:child(remora_native_services:find(Service))).
+
 %% @doc The service `store' of the VM `app@host' is the node `app_store@host'.
 -spec node(service()) -> node().
-node(Service) when is_atom(Service) -> ?MODULE:node(atom_to_binary(Service));
-node(Service) ->
-    case binary:match(Service, <<"@">>) of
-        nomatch ->
-            [Name, Host] = binary:split(atom_to_binary(erlang:node()), <<"@">>),
-            binary_to_atom(<<Name/binary, "_", Service/binary, "@", Host/binary>>);
-        _ -> binary_to_atom(Service)
-    end.
+node(Service) -> remora_native_services:node_name(Service).
 
 %% @doc As call/5, with a timeout of 5 s.
 -spec call(service(), module(), atom(), [term()]) -> term().
 call(Service, Module, Function, Arguments) -> call(Service, Module, Function, Arguments, ?CALL_MS).
 
-%% @doc `erpc:call/5' on the service's node. Small calls of a service that this VM supervises travel in batches.
+%% @doc As `erpc:call/5' on the service's node. While this VM restarts the service, the call waits within its timeout.
+%%
+%% After the error `{erpc, not_delivered}' the function has not run, so a retry is safe. After `{erpc, noconnection}' and
+%% `{erpc, timeout}' it may have run, and remora never repeats it.
 -spec call(service(), module(), atom(), [term()], timeout()) -> term().
-call(Service, Module, Function, Arguments, Timeout) ->
-    case remora_native_batcher:call(Service, Module, Function, Arguments, Timeout) of
-        {ok, Result} -> Result;
-        {unbatched, TimeLeft} -> remora_proxy:call(?MODULE:node(Service), Module, Function, Arguments, TimeLeft)
-    end.
+call(Service, Module, Function, Arguments, Timeout) -> remora_native_call:call(Service, Module, Function, Arguments, Timeout).
 
 %% @doc OTP calls this to show which argument of a native function was wrong (EEP 54). Erlang's shell shows only `reason'
 %% for a stack frame without arguments.

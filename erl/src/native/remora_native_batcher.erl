@@ -2,57 +2,81 @@
 %%%
 %%% The calls that arrive while a batch is in flight form the next one. The service answers a batch once,
 %%% and sends the replies of slower calls directly to their callers, so this process keeps nothing about those.
-%%% cnode/otp/batched_calls.hpp has the protocol.
-%%% It lives as long as its connection. Without it, calls use `erpc'.
+%%% A large call is sent by its caller, which saves a copy. cnode/otp/batched_calls.hpp has the protocol.
+%%%
+%%% A full connection suspends neither this process nor a caller. The process lives as long as its connection, and then returns
+%%% the calls that it has not sent. Without it, calls use `erpc' (remora_native_call).
 %%% @private
 -module(remora_native_batcher).
 
--export([start/2, is_running/1, call/5]).
+-export([start/1, call/5]).
 -export([init/2]).
 
--define(ARGUMENT_BYTES_MAX, 1024).
--define(WAITING_MAX, 1024).
--define(SECOND_BATCH_MIN, 8). % So many calls leave before the answer, to keep the service busy meanwhile.
+-define(BATCHED_BYTES_MAX, 32_768).
+-define(WEIGHT_BYTES, 512).   % A call weighs one, and one more for so many bytes. The next three are weights.
+-define(WAITING_MAX, 2_048).
+-define(SECOND_BATCH_MIN, 8). % So much leaves before the answer, to keep the service busy meanwhile.
+-define(FULL_BATCH, 120).     % More would be sent in fragments, which the service has to copy together.
+-define(IN_FLIGHT_MAX, 16).   % So many full batches leave before an answer.
 -define(UNMONITORED_MS, 10).
+-define(FULL_RETRY_MS, 2).
 
--type outcome() :: {ok, term()} | {unbatched, TimeLeft :: timeout()}.
--type reply() :: {ok, term()} | {exited, term()} | {erpc, noconnection | timeout} | unbatched.
+-type outcome() :: {ok, term()} | {unbatched | unsent, Bytes :: non_neg_integer(), TimeLeft :: timeout()}.
+-type reply() :: {ok, term()} | {exited, term()} | {erpc, noconnection | timeout} | unbatched | unsent.
 -type group() :: {module(), atom(), GroupLeader :: pid(), [{Alias :: reference(), Caller :: pid(), [term()]}]}.
--type request() :: {Alias :: reference(), module(), atom(), [term()], Caller :: pid(), GroupLeader :: pid()}.
+-type request() :: {Alias :: reference(), module(), atom(), [term()], Caller :: pid(), GroupLeader :: pid(), Weight :: pos_integer()}.
 
-%% @doc Returns a monitor. The process exits with `{shutdown, unbatched}' if the service takes no batches.
--spec start(atom() | binary(), node()) -> reference().
-start(Name, Node) when is_binary(Name) -> start(binary_to_atom(Name), Node);
-start(Name, Node) ->
-    %% The process is registered under the node's name, so a restart changes no persistent term.
-    _ = [persistent_term:put({?MODULE, Key}, Node) || Atom <- [Name, Node], Key <- [Atom, atom_to_binary(Atom)]],
+-record(state, {
+    server :: pid(),
+    is_open = true :: boolean(),
+    is_full = false :: boolean(),
+    sent = [] :: [[Alias :: reference()]], % These batches are in flight, the oldest first.
+    cancels = [] :: [Alias :: reference()] % These wait for room in the connection.
+}).
+
+%% @doc Returns a monitor. The caller gets `batching' when calls find the process, which exits with `{shutdown, unbatched}' if
+%% the service takes no batches. When the caller exits, the process sends no more calls.
+-spec start(node()) -> reference().
+start(Node) ->
     {_, Monitor} = proc_lib:spawn_opt(?MODULE, init, [self(), Node], [monitor, {min_heap_size, 16_000}]),
     Monitor.
 
-%% @doc If it is, another child of this VM supervises the service.
--spec is_running(node()) -> boolean().
-is_running(Node) -> whereis(Node) =/= undefined.
+%% @doc Raises what `erpc:call/5' would. The function has not run after `unbatched', which asks for `erpc', or after `unsent',
+%% which means that the connection has ended.
+-spec call(node() | undefined, module(), atom(), [term()], timeout()) -> outcome().
+call(Node, Module, Function, Arguments, Timeout) ->
+    Bytes = erlang:external_size(Arguments),
+    case Timeout =/= 0 andalso whereis(Node) of
+        Batcher when is_pid(Batcher) ->
+            Alias = alias([reply]),
+            Request = {Alias, Module, Function, Arguments, self(), group_leader(), Bytes div ?WEIGHT_BYTES + 1},
+            case submit(Node, Batcher, Request, Bytes) of
+                true -> await(Batcher, Alias, Bytes, Timeout);
+                false ->
+                    _ = unalias(Alias),
+                    {unbatched, Bytes, Timeout}
+            end;
+        _ -> {unbatched, Bytes, Timeout}
+    end.
 
-%% @doc Raises what `erpc:call/5' would. After `unbatched' the function has not run.
--spec call(term(), module(), atom(), [term()], timeout()) -> outcome().
-call(Service, Module, Function, Arguments, Timeout)
-  when is_atom(Module), is_atom(Function), is_list(Arguments),
-       Timeout =:= infinity orelse is_integer(Timeout) andalso Timeout > 0 andalso Timeout =< 16#FFFFFFFF ->
-    Batcher = whereis(persistent_term:get({?MODULE, Service}, undefined)),
-    case is_pid(Batcher) andalso erlang:external_size(Arguments) =< ?ARGUMENT_BYTES_MAX of
-        true -> request(Batcher, Module, Function, Arguments, Timeout);
-        false -> {unbatched, Timeout}
-    end;
-call(_, _, _, _, Timeout) -> {unbatched, Timeout}.
+-spec submit(node(), pid(), request(), non_neg_integer()) -> boolean().
+submit(_Node, Batcher, Request, Bytes) when Bytes =< ?BATCHED_BYTES_MAX ->
+    Batcher ! Request,
+    true;
+submit(Node, Batcher, {Alias, Module, Function, Arguments, Caller, Leader, _}, Bytes) ->
+    try ets:lookup(Node, Batcher) of
+        [{_, Server, BytesMax}] when Bytes =< BytesMax -> send(Server, {Module, Function, Leader, {Alias, Caller, Arguments}}) =:= ok;
+        _ -> false
+    catch
+        error:badarg -> false
+    end.
 
 %% A monitor costs as much as the rest of a short call, so only a longer one sets it.
--spec request(pid(), module(), atom(), [term()], timeout()) -> outcome().
-request(Batcher, Module, Function, Arguments, Timeout) ->
-    Alias = alias([reply]),
-    Batcher ! {Alias, Module, Function, Arguments, self(), group_leader()},
+-spec await(pid(), reference(), non_neg_integer(), timeout()) -> outcome().
+await(Batcher, Alias, Bytes, Timeout) ->
     Unmonitored = min(Timeout, ?UNMONITORED_MS),
     receive
-        {Alias, Reply} -> outcome(Reply, Timeout)
+        {Alias, Reply} -> outcome(Reply, Bytes, Timeout)
     after Unmonitored ->
         Deadline = remora_time:deadline(case Timeout of infinity -> infinity; _ -> Timeout - Unmonitored end),
         Monitor = monitor(process, Batcher, [{tag, Alias}]), % With one tag, the receive skips older messages.
@@ -62,7 +86,7 @@ request(Batcher, Module, Function, Arguments, Timeout) ->
                 after remora_time:left(Deadline) -> give_up(Batcher, Alias, timeout)
                 end,
         demonitor(Monitor, [flush]),
-        outcome(Reply, remora_time:left(Deadline))
+        outcome(Reply, Bytes, remora_time:left(Deadline))
     end.
 
 -spec give_up(pid(), reference(), noconnection | timeout) -> reply().
@@ -71,79 +95,135 @@ give_up(Batcher, Alias, Why) ->
     Batcher ! {cancel, Alias},
     receive {Alias, Reply} -> Reply after 0 -> {erpc, Why} end.
 
--spec outcome(reply(), timeout()) -> outcome().
-outcome({ok, _} = Result, _) -> Result;
-outcome(unbatched, TimeLeft) -> {unbatched, TimeLeft};
-outcome({erpc, _} = Failure, _) -> error(Failure);
-outcome({exited, {remora_call, return, Value}}, _) -> {ok, Value};
-outcome({exited, {remora_call, throw, Value}}, _) -> throw(Value);
-outcome({exited, {remora_call, exit, Reason}}, _) -> exit({exception, Reason});
-outcome({exited, {remora_call, error, Reason, Stack}}, _) -> error({exception, Reason, Stack});
-outcome({exited, Reason}, _) -> exit({signal, Reason}).
+-spec outcome(reply(), non_neg_integer(), timeout()) -> outcome().
+outcome({ok, _} = Result, _, _) -> Result;
+outcome({exited, Reason}, _, _) -> result(Reason);
+outcome({erpc, _} = Failure, _, _) -> error(Failure);
+outcome(Refusal, Bytes, TimeLeft) -> {Refusal, Bytes, TimeLeft}.
 
+result({remora_call, return, Value}) -> {ok, Value};
+result({remora_call, throw, Value}) -> throw(Value);
+result({remora_call, exit, Reason}) -> exit({exception, Reason});
+result({remora_call, error, Reason, Stack}) -> error({exception, Reason, Stack});
+result(Reason) -> exit({signal, Reason}).
+
+%% The process and its table have the node's name.
 -spec init(pid(), node()) -> no_return().
 init(Owner, Node) ->
-    _ = monitor(process, Owner),
-    try erpc:call(Node, remora, serve_batches, [self()]) of
-        unbatched -> exit({shutdown, unbatched});
-        Server ->
+    _ = monitor(process, Owner, [{tag, owner_down}]),
+    try {erpc:call(Node, remora, serve_batches, [self()]), single_bytes_max(Node)} of
+        {unbatched, _} -> exit({shutdown, unbatched});
+        {Server, BytesMax} ->
             _ = monitor(process, Server),
-            _ = whereis(Node) =:= undefined orelse exit(shutdown), % Its predecessor is about to exit.
+            _ = is_process_alive(Owner) andalso whereis(Node) =:= undefined orelse exit(shutdown),
+            true = ets:insert(ets:new(Node, [named_table, {read_concurrency, true}]), {self(), Server, BytesMax}),
             true = register(Node, self()),
-            loop(Server, [], [], 0)
+            Owner ! batching,
+            loop(#state{server = Server}, [], 0)
     catch
+        error:{exception, undef, _} -> exit({shutdown, unbatched});
         _:Reason -> exit({shutdown, Reason})
     end.
 
-%% Sent has the batches in flight, the oldest first. Waiting has the newest call first.
--spec loop(pid(), Sent :: [[request()]], Waiting :: [request()], non_neg_integer()) -> no_return().
-loop(Server, Sent, Waiting, Count) ->
-    receive
-        {_, _, _, _, _, _} = Request when Count < ?WAITING_MAX ->
-            loop(Server, Sent, [Request | Waiting], Count + 1);
-        {_, _, _, _, _, _} = Request ->
-            reply([Request], [unbatched]),
-            loop(Server, Sent, Waiting, Count);
-        Replies when is_list(Replies), length(Sent) =:= 1 ->
-            Next = send_batch(Server, Waiting), % The service works on it while the callers of this one run.
-            reply(hd(Sent), Replies),
-            loop(Server, Next, [], 0);
-        Replies when is_list(Replies), Sent =/= [] ->
-            reply(hd(Sent), Replies),
-            loop(Server, tl(Sent), Waiting, Count);
-        {cancel, Alias} = Cancel ->
-            case lists:keytake(Alias, 1, Waiting) of
-                {value, _, Others} -> loop(Server, Sent, Others, Count - 1);
-                false ->
-                    _ = erlang:send(Server, Cancel, [noconnect]),
-                    loop(Server, Sent, Waiting, Count)
-            end;
-        {'DOWN', _, _, _, _} -> exit(shutdown);
-        _ -> loop(Server, Sent, Waiting, Count)
-    after time_to_send(Sent, Count) ->
-        loop(Server, Sent ++ send_batch(Server, Waiting), [], 0)
+%% A service of release 0.8.0 takes only batches.
+single_bytes_max(Node) ->
+    try erpc:call(Node, remora, single_call_bytes_max, [])
+    catch error:{exception, undef, _} -> 0
     end.
 
--spec time_to_send(Sent :: [[request()]], Waiting :: non_neg_integer()) -> 0 | infinity.
-time_to_send([], Waiting) when Waiting > 0 -> 0;
-time_to_send([_], Waiting) when Waiting >= ?SECOND_BATCH_MIN -> 0;
+%% Waiting has the newest call first.
+-spec loop(#state{}, Waiting :: [request()], Weight :: non_neg_integer()) -> no_return().
+loop(#state{sent = Sent, is_full = IsFull} = State, Waiting, Weight) ->
+    receive
+        {_, _, _, _, _, _, More} = Request when Weight + More > ?FULL_BATCH, length(Sent) < ?IN_FLIGHT_MAX, not IsFull ->
+            {Next, Unsent, Left} = send_batch(State, Waiting, Weight),
+            admit(Request, Next, Unsent, Left);
+        {_, _, _, _, _, _, _} = Request ->
+            admit(Request, State, Waiting, Weight);
+        Replies when is_list(Replies), length(Sent) =:= 1 ->
+            {Next, Unsent, Left} = send_batch(State#state{sent = []}, Waiting, Weight),
+            reply(hd(Sent), Replies), % The service works on the next batch while these callers run.
+            loop(Next, Unsent, Left);
+        Replies when is_list(Replies), Sent =/= [] ->
+            reply(hd(Sent), Replies),
+            loop(State#state{sent = tl(Sent)}, Waiting, Weight);
+        {cancel, Alias} ->
+            case lists:keytake(Alias, 1, Waiting) of
+                {value, {_, _, _, _, _, _, Less}, Others} -> loop(State, Others, Weight - Less);
+                false -> loop(send_cancels(State#state{cancels = [Alias | State#state.cancels]}), Waiting, Weight)
+            end;
+        {owner_down, _, _, _, _} ->
+            loop(close(State, Waiting), [], 0); % The program may still answer before it exits.
+        {'DOWN', _, _, _, _} ->
+            _ = close(State, Waiting),
+            return_arrivals(),
+            exit(shutdown);
+        _ -> loop(State, Waiting, Weight)
+    after time_to_send(State, Weight) ->
+        {Next, Unsent, Left} = send_batch(send_cancels(State#state{is_full = false}), Waiting, Weight),
+        loop(Next, Unsent, Left)
+    end.
+
+-spec admit(request(), #state{}, [request()], non_neg_integer()) -> no_return().
+admit({_, _, _, _, _, _, More} = Request, #state{is_open = true} = State, Waiting, Weight) when Weight + More =< ?WAITING_MAX ->
+    loop(State, [Request | Waiting], Weight + More);
+admit({Alias, _, _, _, _, _, _}, #state{is_open = IsOpen} = State, Waiting, Weight) ->
+    Alias ! {Alias, case IsOpen of true -> unbatched; false -> unsent end},
+    loop(State, Waiting, Weight).
+
+-spec time_to_send(#state{}, Weight :: non_neg_integer()) -> timeout().
+time_to_send(#state{is_full = true}, _) -> ?FULL_RETRY_MS;
+time_to_send(#state{sent = []}, Weight) when Weight > 0 -> 0;
+time_to_send(#state{sent = [_]}, Weight) when Weight >= ?SECOND_BATCH_MIN -> 0;
 time_to_send(_, _) -> infinity.
 
--spec send_batch(pid(), [request()]) -> Sent :: [[request()]].
-send_batch(_, []) -> [];
-send_batch(Server, Waiting) ->
-    _ = erlang:send(Server, lists:foldl(fun group/2, [], Waiting), [noconnect]),
-    [lists:reverse(Waiting)].
+%% Also returns the calls that still wait, and their weight.
+-spec send_batch(#state{}, [request()], non_neg_integer()) -> {#state{}, [request()], non_neg_integer()}.
+send_batch(#state{sent = Sent} = State, Waiting, Weight) when Waiting =:= []; length(Sent) >= ?IN_FLIGHT_MAX ->
+    {State, Waiting, Weight};
+send_batch(#state{server = Server, sent = Sent} = State, Waiting, Weight) ->
+    {Groups, Aliases} = group(Waiting, [], []),
+    case send(Server, Groups) of
+        ok -> {State#state{sent = Sent ++ [Aliases]}, [], 0};
+        nosuspend -> {State#state{is_full = true}, Waiting, Weight};
+        noconnect -> {close(State, Waiting), [], 0}
+    end.
 
--spec group(request(), [group()]) -> [group()].
-group({Alias, Module, Function, Arguments, Caller, Leader}, [{Module, Function, Leader, Calls} | Groups]) ->
-    [{Module, Function, Leader, [{Alias, Caller, Arguments} | Calls]} | Groups];
-group({Alias, Module, Function, Arguments, Caller, Leader}, Groups) ->
-    [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups].
+-spec send_cancels(#state{}) -> #state{}.
+send_cancels(#state{cancels = []} = State) -> State;
+send_cancels(#state{server = Server, cancels = [Alias | Others]} = State) ->
+    case send(Server, {cancel, Alias}) of
+        nosuspend -> State#state{is_full = true};
+        _ -> send_cancels(State#state{cancels = Others})
+    end.
 
--spec reply([request()], [reply() | later]) -> ok.
+send(Server, Message) -> erlang:send(Server, Message, [noconnect, nosuspend]).
+
+-spec group([request()], [group()], [reference()]) -> {[group()], [reference()]}.
+group([], Groups, Aliases) -> {Groups, Aliases};
+group([{Alias, Module, Function, Arguments, Caller, Leader, _} | Older], [{Module, Function, Leader, Calls} | Groups], Aliases) ->
+    group(Older, [{Module, Function, Leader, [{Alias, Caller, Arguments} | Calls]} | Groups], [Alias | Aliases]);
+group([{Alias, Module, Function, Arguments, Caller, Leader, _} | Older], Groups, Aliases) ->
+    group(Older, [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups], [Alias | Aliases]).
+
+-spec reply([reference()], [reply() | later]) -> ok.
 reply([], []) -> ok;
-reply([_ | Requests], [later | Replies]) -> reply(Requests, Replies);
-reply([{Alias, _, _, _, _, _} | Requests], [Reply | Replies]) ->
+reply([_ | Aliases], [later | Replies]) -> reply(Aliases, Replies);
+reply([Alias | Aliases], [Reply | Replies]) ->
     Alias ! {Alias, Reply},
-    reply(Requests, Replies).
+    reply(Aliases, Replies).
+
+-spec close(#state{}, Waiting :: [request()]) -> #state{}.
+close(#state{server = Server, is_open = IsOpen} = State, Waiting) ->
+    _ = IsOpen andalso ets:delete(node(Server)) andalso unregister(node(Server)),
+    _ = [Alias ! {Alias, unsent} || {Alias, _, _, _, _, _, _} <- lists:reverse(Waiting)],
+    State#state{is_open = false}.
+
+%% A call that comes even later counts as one that may have run.
+return_arrivals() ->
+    receive
+        {Alias, _, _, _, _, _, _} ->
+            Alias ! {Alias, unsent},
+            return_arrivals()
+    after 0 -> ok
+    end.

@@ -2,9 +2,10 @@
 %%% @private
 -module(remora_native_ffi).
 
--export([start/5, call/5]).
+-export([start/5, restart/1, call/5]).
 
--type call_error() :: timeout | unreachable | overloaded | undefined | {bad_argument, integer(), binary()} | {failed, binary()}.
+-type call_error() :: not_delivered | timeout | unreachable | overloaded | undefined | {bad_argument, integer(), binary()}
+                    | {failed, binary()}.
 
 -spec start(binary(), binary(), [binary()], boolean(), integer()) -> {ok, pid()} | {error, binary()}.
 start(Name, Program, Args, IsVisible, Timeout) ->
@@ -15,6 +16,14 @@ start(Name, Program, Args, IsVisible, Timeout) ->
         {error, Reason} -> {error, remora_error:format(Reason)}
     end.
 
+-spec restart(binary()) -> {ok, nil} | {error, not_supervised | {start_failed, binary()}}.
+restart(Name) ->
+    case remora_native:restart(Name) of
+        ok -> {ok, nil};
+        {error, {native, not_supervised}} -> {error, not_supervised};
+        {error, Reason} -> {error, {start_failed, remora_error:format(Reason)}}
+    end.
+
 %% The prefix asks for Gleam's terms (cnode/node/functions.hpp).
 -spec call(binary(), binary(), binary(), tuple(), integer()) -> {ok, term()} | {error, call_error()}.
 call(Service, Module, Function, Arguments, Timeout) ->
@@ -22,6 +31,7 @@ call(Service, Module, Function, Arguments, Timeout) ->
                            tuple_to_list(Arguments), max(Timeout, 0)) of
         Result -> {ok, Result}
     catch
+        error:{erpc, not_delivered} -> {error, not_delivered};
         error:{erpc, timeout} -> {error, timeout};
         error:{erpc, noconnection} -> {error, unreachable};
         error:{exception, overloaded, _} -> {error, overloaded};

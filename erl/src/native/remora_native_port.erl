@@ -1,165 +1,145 @@
-%%% @doc Runs one native service as a port. It starts when the service is ready and connected, and exits when the service does.
+%%% @doc One run of a native service's program. The process owns the port, logs the output and keeps a batcher running.
+%%%
+%%% It sends its parent `{ready, self()}' when the service is connected, and exits with `{shutdown, Cause}' when the program does
+%%% or its start fails. The parent sees to it that the program has ended (remora_native_child).
 %%% @private
 -module(remora_native_port).
--behaviour(gen_server).
 
--export([start_link/1]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([start_link/2]).
+-export([init/3]).
+-export_type([options/0]).
 
--type options() :: #{name := atom() | binary(), node := node(), program := file:filename_all(), args := [unicode:chardata()],
-                     visibility := hidden | visible, start_timeout := timeout(), _ => _}.
+-type options() :: #{name := binary(), node := node(), program := file:filename_all(), args := [unicode:chardata()],
+                     visibility := hidden | visible, start_timeout := timeout()}.
 
 -define(FOLLOW_MS, 1_000).  % OTP announces no change of the VM's settings, so they are polled.
--define(NAME_FREE_MS, 6_000). % The service of a VM that was killed exits within 5 s (cnode/cli/service.cpp).
+-define(CONNECTED_CHECK_MS, 5_000).
 -define(EXIT_STATUS_MS, 500).
+-define(BATCHER_MS, 100).
 -define(WAITING_MAX, 100).  % With more messages in the mailbox, lines below `warning' are dropped and counted.
 
 -record(state, {
-    name :: atom() | binary(),
+    parent :: pid(),
     node :: node(),
     batcher = none :: reference() | none | unbatched,
     port :: port(),
     process :: remora_process:process(),
+    check_at :: remora_time:deadline(), % The process of a connected program is looked at then.
     output = remora_output:new() :: remora_output:output(),
     last_line = <<>> :: binary(),
     dropped = 0 :: non_neg_integer(),
     followed = new :: remora_vm_settings:followed() | new
 }).
 
-%% The caller is unlinked before a failed start, so that it gets the error as a value without trapping exits.
--spec start_link(options()) -> gen_server:start_ret().
-start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
+%% @doc Returns as soon as the program has a process. The caller must trap exits.
+-spec start_link(options(), ReadyBy :: remora_time:deadline()) -> {ok, pid(), remora_process:process()} | {error, Reason :: term()}.
+start_link(Options, Deadline) ->
+    Pid = proc_lib:spawn_link(?MODULE, init, [self(), Options, Deadline]),
+    receive
+        {opened, Pid, Process} -> {ok, Pid, Process};
+        {'EXIT', Pid, Reason} -> {error, Reason}
+    end.
 
--spec init({pid(), options()}) -> {ok, #state{}} | {stop, {shutdown, {native, remora_native:start_error()}}}.
-init({Parent, Options}) ->
+-spec init(pid(), options(), remora_time:deadline()) -> no_return().
+init(Parent, #{node := Node, program := Program, start_timeout := Timeout} = Options, Deadline) ->
     process_flag(trap_exit, true),
-    case start_after_predecessor(Options) of
-        {ok, #state{name = Name, node = Node} = State} ->
-            _ = remora_native_services:claim(Node) andalso
-                remora_native_services:publish(#{name => iolist_to_binary(io_lib:format("~ts", [Name])), node => Node, state => running,
-                                                 crashes => 0, is_crash_loop => false, last_exit => none}),
-            {ok, watch(State)};
-        {error, Reason} ->
-            unlink(Parent),
-            {stop, {shutdown, {native, Reason}}}
-    end.
-
-start_after_predecessor(#{node := Node, start_timeout := Timeout} = Options) ->
-    Deadline = remora_time:deadline(Timeout),
-    case start(Options, Deadline) of
-        {error, {name_taken, _}} = Taken ->
-            Until = min(Deadline, remora_time:deadline(?NAME_FREE_MS)),
-            case not remora_native_batcher:is_running(Node) andalso await_free_name(Node, Until) of
-                true -> start(Options, Deadline);
-                false -> Taken
-            end;
-        Result -> Result
-    end.
-
-await_free_name(Node, Deadline) ->
-    [Name, _] = string:split(atom_to_list(Node), "@"),
-    case {erl_epmd:names({127, 0, 0, 1}), remora_time:left(Deadline)} of
-        {{ok, Names}, Left} when Left > 0 ->
-            not lists:keymember(Name, 1, Names) orelse receive after 100 -> await_free_name(Node, Deadline) end;
-        _ -> false
-    end.
-
-is_connected(Node) -> lists:member(Node, nodes(connected)).
-
-start(#{program := Program, start_timeout := Timeout} = Options, Deadline) ->
-    Cookie = remora_program:cookie_line(maps:get(node, Options)),
-    try open(Options) of
-        #state{port = Port} = State ->
-            remora_process:tell_port(Port, [[remora_vm_tls:handover() || remora_vm_tls:is_used()], Cookie]),
-            await_ready(follow(State), Timeout, Deadline)
-    catch
-        error:Reason -> {error, {not_started, Program, Reason}}
-    end.
+    Port = try open(Options) catch error:Reason -> stop({not_started, Program, Reason}) end,
+    Process = remora_process:of_port(Port),
+    Parent ! {opened, self(), Process},
+    remora_process:tell_port(Port, [[remora_vm_tls:handover() || remora_vm_tls:is_used()], remora_program:cookie_line(Node)]),
+    State = #state{parent = Parent, node = Node, port = Port, process = Process, check_at = remora_time:deadline(0)},
+    Ready = await_ready(follow(State), Timeout, Deadline),
+    connect(Node),
+    #state{batcher = Batcher} = Serving = watch(Ready),
+    %% The calls that have waited come all at once, so they should find the batcher.
+    _ = receive
+            batching -> ok;
+            {'DOWN', Batcher, _, _, _} = Down -> self() ! Down
+        after ?BATCHER_MS -> ok
+        end,
+    Parent ! {ready, self()},
+    loop(Serving).
 
 %% The cookie travels on standard input, where other users cannot read it.
-open(#{name := Name, node := Node, program := Program, args := Given, visibility := Visibility}) ->
+open(#{node := Node, program := Program, args := Given, visibility := Visibility}) ->
     Own = [unicode:characters_to_binary(Arg) || Arg <- Given],
     Args = ["--name", atom_to_binary(Node), "--cookie-file", "-", "--lifeline", "stdin", "--log-format", "term"]
         ++ ["--hidden" || Visibility =:= hidden]
         ++ ["--dist-tls-from-vm" || remora_vm_tls:is_used()]
         ++ remora_vm_settings:arguments(Own)
         ++ Own,
-    Port = open_port({spawn_executable, Program},
-                     [{args, Args}, {env, [{"REMORA_COOKIE", false} | remora_vm_settings:environment()]},
-                      stream, binary, exit_status, stderr_to_stdout, use_stdio, hide]),
-    #state{name = Name, node = Node, port = Port, process = remora_process:of_port(Port)}.
+    open_port({spawn_executable, Program},
+              [{args, Args}, {env, [{"REMORA_COOKIE", false} | remora_vm_settings:environment()]},
+               stream, binary, exit_status, stderr_to_stdout, use_stdio, hide]).
 
-await_ready(#state{port = Port} = State, Timeout, Deadline) ->
+%% The deadline also holds for a program that prints without a pause.
+await_ready(#state{port = Port, parent = Parent} = State, Timeout, Deadline) ->
+    Left = remora_time:left(Deadline),
     receive
         {Port, {data, Data}} ->
             case read(Data, State) of
-                {true, Ready} -> connect(Ready);
+                {true, Ready} -> Ready;
+                {false, _} when Left =:= 0 -> stop({timeout, Timeout});
                 {false, Next} -> await_ready(Next, Timeout, Deadline)
             end;
-        {Port, {exit_status, Status}} -> refuse(remora_program:start_error(Status, last_line(State)), State);
-        {'EXIT', Port, Reason} -> refuse({exited, Reason}, State) % It exited before it had read its input.
-    after remora_time:left(Deadline) ->
-        refuse({timeout, Timeout}, State)
+        {Port, {exit_status, Status}} -> stop(remora_program:start_error(Status, last_line(State)));
+        {'EXIT', Port, Reason} -> stop({exited, Reason}); % It exited before it had read its input.
+        {'EXIT', Parent, _} -> exit(shutdown);
+        exited -> stop({exited, unknown})
+    after min(Left, ?FOLLOW_MS) ->
+        _ = remora_time:left(Deadline) =:= 0 andalso stop({timeout, Timeout}),
+        await_ready(check_process(State), Timeout, Deadline)
     end.
 
-connect(#state{node = Node} = State) ->
-    case net_kernel:connect_node(Node) of
-        true -> {ok, State};
-        _ -> refuse({unreachable, Node}, State)
+%% The first attempt may have joined that of a process which still looked for the previous program.
+connect(Node) ->
+    _ = net_kernel:connect_node(Node) =:= true orelse net_kernel:connect_node(Node) =:= true orelse stop({unreachable, Node}),
+    ok.
+
+-spec loop(#state{}) -> no_return().
+loop(#state{port = Port, parent = Parent, batcher = Batcher} = State) ->
+    receive
+        {Port, {data, Data}} -> loop(element(2, read(Data, State)));
+        {Port, {exit_status, Status}} -> finish({status, Status}, State);
+        {'EXIT', Port, Reason} -> finish({exited, Reason}, State);
+        exited -> finish({exited, unknown}, State);
+        {'EXIT', Parent, _} -> exit(shutdown);
+        follow -> loop(watch(follow(State)));
+        {'DOWN', Batcher, _, _, {shutdown, unbatched}} -> loop(State#state{batcher = unbatched});
+        {'DOWN', Batcher, _, _, _} -> loop(State#state{batcher = none});
+        _ -> loop(State)
     end.
 
-refuse(Reason, State) ->
-    stop(State),
-    {error, Reason}.
-
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
-handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State}.
-
--spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
-handle_cast(_Request, State) -> {noreply, State}.
-
--spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
-handle_info({Port, {data, Data}}, #state{port = Port} = State) ->
-    {_, Next} = read(Data, State),
-    {noreply, Next};
-handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = State) ->
-    Last = last_line(State),
-    remora_log:own(error, "the native service ~ts exited ~ts", [Node, remora_program:describe_exit(Status)]),
-    {stop, {shutdown, {native, {exit_status, Status, Last}}}, State};
-handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
-    {stop, {shutdown, {native, {exited, Reason}}}, State};
-handle_info(follow, State) ->
-    {noreply, watch(follow(State))};
-handle_info(exited, #state{node = Node} = State) ->
+-spec finish(remora_native_crashes:cause(), #state{}) -> no_return().
+finish(Cause, State) ->
     _ = last_line(State),
-    remora_log:own(error, "the native service ~ts exited; its status is unknown, because a child of it still runs", [Node]),
-    {stop, {shutdown, {native, {exited, unknown}}}, State};
-handle_info({'DOWN', Batcher, _, _, Reason}, #state{batcher = Batcher} = State) ->
-    {noreply, State#state{batcher = case Reason of {shutdown, unbatched} -> unbatched; _ -> none end}};
-handle_info(_Other, State) ->
-    {noreply, State}.
+    stop(Cause).
 
--spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, State) -> stop(State).
-
-stop(#state{port = Port, process = Process, node = Node}) ->
-    remora_program:stop(Port, Process, ["the native service ", atom_to_binary(Node)]).
+-spec stop(remora_native_crashes:cause()) -> no_return().
+stop(Cause) -> exit({shutdown, Cause}).
 
 follow(#state{port = Port, node = Node, followed = Before} = State) ->
     {Line, Now} = remora_vm_settings:follow(Before, remora_vm_settings:cookie(Node)),
     _ = Line =:= [] orelse remora_process:tell_port(Port, Line),
     State#state{followed = Now}.
 
-%% A port reports an exit only when its output has ended, which a child of the service can delay for ever.
-watch(#state{name = Name, node = Node, process = Process, batcher = Batcher} = State) ->
+watch(#state{node = Node, batcher = Batcher, check_at = CheckAt} = State) ->
     _ = erlang:send_after(?FOLLOW_MS, self(), follow),
-    case is_connected(Node) of
-        true when Batcher =:= none -> State#state{batcher = remora_native_batcher:start(Name, Node)};
-        true -> State;
-        false ->
-            _ = remora_process:is_gone(Process) andalso erlang:send_after(?EXIT_STATUS_MS, self(), exited),
-            State
+    IsConnected = lists:member(Node, nodes(connected)),
+    Checked = case IsConnected andalso remora_time:left(CheckAt) > 0 of
+                  true -> State;
+                  false -> check_process(State)
+              end,
+    case IsConnected andalso Batcher =:= none of
+        true -> Checked#state{batcher = remora_native_batcher:start(Node)};
+        false -> Checked
     end.
+
+%% A port reports an exit only when its output has ended, which a child of the service can delay for ever. A child that was
+%% forked has the connection too.
+check_process(#state{process = Process} = State) ->
+    _ = remora_process:is_gone(Process) andalso erlang:send_after(?EXIT_STATUS_MS, self(), exited),
+    State#state{check_at = remora_time:deadline(?CONNECTED_CHECK_MS)}.
 
 %% Also returns whether the service has reported that it is ready.
 read(Data, #state{output = Output} = State) ->

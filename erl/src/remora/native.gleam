@@ -52,12 +52,16 @@ pub opaque type Service {
   )
 }
 
-/// Why a call has no result.
+/// Why a call has no result. remora never repeats a call that may have run.
 pub type CallError {
-  /// The function may still be running. Blocking work that had not begun is
-  /// dropped.
+  /// The function has not run, so a retry is safe. The service is not running,
+  /// or its restart took longer than the call's timeout.
+  NotDelivered
+  /// The function may have run, or may still be running. Blocking work that had
+  /// not begun is dropped.
   Timeout
-  /// The service is not running, or exited during the call.
+  /// The service exited or was disconnected during the call, so the function
+  /// may have run. It may also be what crashed the service.
   Unreachable
   /// Its queue of blocking work is full, so the function has not run.
   Overloaded
@@ -67,6 +71,15 @@ pub type CallError {
   BadArgument(position: Int, expected: String)
   /// The function threw an exception, or returned what Erlang has no term for.
   Failed(reason: String)
+}
+
+/// Why `restart` failed.
+pub type RestartError {
+  /// This VM has not started the service, or has stopped it.
+  NotSupervised
+  /// The old program has ended, and the new one did not start. The service's
+  /// child keeps trying.
+  StartFailed(reason: String)
 }
 
 /// A service of this VM. `program` is the path of its executable. Make `name`
@@ -95,12 +108,13 @@ pub fn with_start_timeout(service: Service, ms: Int) -> Service {
   Service(..service, start_timeout: ms)
 }
 
-/// The default is 5,000 ms.
+/// The default is 5,000 ms. It includes the wait for a restart.
 pub fn with_call_timeout(service: Service, ms: Int) -> Service {
   Service(..service, call_timeout: ms)
 }
 
 /// Starts the program, linked to the caller, and returns when it can be called.
+/// From then on, the program is restarted with backoff whenever it exits.
 pub fn start(service: Service) -> actor.StartResult(Service) {
   let Service(name, program, args, is_visible, timeout, _) = service
   case start_program(name, program, args, is_visible, timeout) {
@@ -109,10 +123,29 @@ pub fn start(service: Service) -> actor.StartResult(Service) {
   }
 }
 
-/// The supervisor restarts the program when it exits.
+/// As `start`. The program's exits use up none of the supervisor's restarts,
+/// and restart no other child.
 pub fn supervised(service: Service) -> ChildSpecification(Service) {
   supervision.worker(fn() { start(service) })
   |> supervision.timeout(7000)
+}
+
+/// Replaces the program, for example because it hangs, and returns when the new
+/// one can be called. The old one is killed if it has not exited after 2 s.
+/// Calls that it had received fail with `Unreachable`, and later ones wait.
+///
+/// <!-- compile only: it needs the program -->
+/// ```gleam
+/// import gleam/io
+/// import remora/native
+///
+/// case native.restart(native.new("store", "build/store")) {
+///   Ok(Nil) -> Nil
+///   Error(error) -> io.println(native.describe_restart_error(error))
+/// }
+/// ```
+pub fn restart(service: Service) -> Result(Nil, RestartError) {
+  restart_program(service.name)
 }
 
 /// For generated modules. `arguments` is a tuple, and nothing checks the type
@@ -129,14 +162,23 @@ pub fn call_unchecked(
 /// The error as a sentence.
 pub fn describe_call_error(error: CallError) -> String {
   case error {
+    NotDelivered -> "the service is not running; the function has not run"
     Timeout -> "the service did not answer in time; the function may have run"
     Unreachable ->
-      "the service is not running, or exited during the call; the function may have run"
+      "the service exited or was disconnected during the call; the function may have run"
     Overloaded -> "the service is overloaded; try again later"
     Undefined -> "the service has no such function; generate its module again"
     BadArgument(position, expected) ->
       "argument " <> int.to_string(position) <> " is wrong: " <> expected
     Failed(reason) -> "the function failed: " <> reason
+  }
+}
+
+/// The error as a sentence.
+pub fn describe_restart_error(error: RestartError) -> String {
+  case error {
+    NotSupervised -> "this VM does not supervise the service"
+    StartFailed(reason) -> reason
   }
 }
 
@@ -148,6 +190,9 @@ fn start_program(
   is_visible: Bool,
   timeout: Int,
 ) -> Result(Pid, String)
+
+@external(erlang, "remora_native_ffi", "restart")
+fn restart_program(name: String) -> Result(Nil, RestartError)
 
 @external(erlang, "remora_native_ffi", "call")
 fn call(
