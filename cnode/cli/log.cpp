@@ -2,6 +2,7 @@
 
 #include "base/line_gates.hpp"
 #include "base/utf8.hpp"
+#include "cli/fixed_text.hpp"
 #include "etf/builder.hpp"
 #include "etf/tags.hpp"
 #include "io/clock.hpp"
@@ -22,6 +23,7 @@
 #include <ctime>
 #include <memory>
 #include <mutex>
+#include <poll.h>
 #include <unistd.h>
 
 namespace remora::cli {
@@ -50,7 +52,7 @@ std::string bounded(std::string const& text) { return base::to_valid_utf8(text.s
 
 timespec wall_clock() {
   timespec now{};
-  std::timespec_get(&now, TIME_UTC);
+  (void)::clock_gettime(CLOCK_REALTIME, &now); // A signal handler may call this one.
   return now;
 }
 
@@ -170,6 +172,37 @@ void on_abort(int) {
   if (lines != nullptr) (void)lines->writer().wait_in_handler();
 }
 
+// The next three write what as_json() and as_term() do, without the heap.
+void put_error_json(fixed_text& line, std::string_view event, std::string_view text) {
+  auto const now = wall_clock();
+  line << R"({"time":")";
+  line.append_number(static_cast<std::uint64_t>(now.tv_sec));
+  line << '.';
+  for (long const unit : {100'000'000, 10'000'000, 1'000'000})
+    line << static_cast<char>('0' + now.tv_nsec / unit % 10);
+  line << R"(","level":"error","event":")" << event << R"(","text":")" << text << "\"}\n";
+}
+
+void put_sized(fixed_text& to, std::string_view bytes) {
+  for (unsigned const shift : {24U, 16U, 8U, 0U}) to << static_cast<char>(bytes.size() >> shift);
+  to << bytes;
+}
+
+void put_error_term(fixed_text& line, std::string_view event, std::string_view text) {
+  auto const now = wall_clock();
+  auto const microseconds = std::int64_t{now.tv_sec} * 1'000'000 + now.tv_nsec / 1'000;
+  fixed_text term;
+  auto const put = [&term](auto... bytes) -> fixed_text& {
+    return (term << ... << static_cast<char>(bytes));
+  };
+  put(etf::tag::version, etf::tag::small_tuple, 6);
+  for (std::string_view const atom : {"log", "error"}) put(etf::tag::small_atom_utf8, atom.size()) << atom;
+  put(etf::tag::small_big, 7, 0);
+  for (unsigned shift = 0; shift < 7 * 8; shift += 8) put(microseconds >> shift);
+  for (auto const binary : {event, text}) put_sized(put(etf::tag::binary), binary);
+  put_sized(line, put(etf::tag::nil).text());
+}
+
 } // namespace
 
 void open_log(log_options const& options) {
@@ -216,6 +249,21 @@ void complain(std::string const& what) {
     return;
   }
   lines->writer().write_last(STDERR_FILENO, line);
+}
+
+void complain_in_handler(std::string_view event, std::string_view text) {
+  fixed_text line;
+  switch (written_as) {
+  case form::text: line << "remora: " << text << '\n'; break;
+  case form::json: put_error_json(line, event, text); break;
+  case form::term: put_error_term(line, event, text); break;
+  }
+  if (lines != nullptr) (void)lines->writer().wait_in_handler();
+  // A log that nobody reads must not keep the program from ending.
+  pollfd room{.fd = STDERR_FILENO, .events = POLLOUT, .revents = 0};
+  constexpr std::chrono::milliseconds wait_max = io::line_writer::last_words_time;
+  if (::poll(&room, 1, static_cast<int>(wait_max.count())) != 1 || room.revents != POLLOUT) return;
+  [[maybe_unused]] auto const written = ::write(STDERR_FILENO, line.text().data(), line.text().size());
 }
 
 void close_log() {

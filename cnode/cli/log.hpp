@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace remora::cli {
 
@@ -29,6 +30,8 @@ void announce(ready_line const& r);
 
 // Why the program ends, whatever the level.
 void complain(std::string const& what);
+// The same for a signal handler. It waits a moment for earlier lines. Neither text may need an escape in JSON.
+void complain_in_handler(std::string_view event, std::string_view text);
 // At the end of the program: waits a moment for what is not written yet.
 void close_log();
 

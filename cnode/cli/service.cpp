@@ -1,11 +1,13 @@
 #include "service.hpp"
 
 #include "cli/bindings.hpp"
+#include "cli/crash_report.hpp"
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
 #include "cli/output.hpp"
 #include "cli/run.hpp"
 #include "io/process.hpp"
+#include "io/recorded_thread.hpp"
 #include "os/facilities.hpp"
 #include "otp/batched_calls.hpp"
 
@@ -44,6 +46,8 @@ int serve(cli::settings const& settings, std::function<void(runtime&)> const& pr
     otp::install_batched_calls(node.node());
     prepare_checked(node, prepare);
   };
+  io::recorded_thread const recorded;
+  cli::log_crashes();
   if (settings.lifeline.empty()) return cli::run(settings, prepare_service);
   if (!os::continue_when_orphaned())
     cli::complain("if this service is paused when its VM ends, it will not exit: " +

@@ -6,6 +6,7 @@
 #include "base/in_order.hpp"
 #include "dist/flags.hpp"
 #include "etf/reader.hpp"
+#include "node/running_work.hpp"
 
 #include <fmt/format.h>
 
@@ -171,6 +172,7 @@ void core::run_all() {
 }
 
 void core::resume(process& p) {
+  recorded_turn const turn(p);
   p.scheduled = false;
   if (p.dying) return finish(p, std::move(*p.dying));
   if (p.is_blocked || throttle(p)) return;

@@ -1,6 +1,8 @@
 // What the node does with each control message (dist.c, erts_net_message; protocol.md 3.5 to 3.9).
 #include "node/signals.hpp"
 
+#include "node/running_work.hpp"
+
 #include <fmt/format.h>
 
 namespace remora::node {
@@ -329,8 +331,7 @@ body core::spawned_body(std::string_view module, std::string_view name, etf::ter
   auto const* const f = functions_.find(module, name, arguments->list()->left());
   return [this, f, arguments, module = etf::atom::recent(module),
           name = etf::atom::recent(name)](self me) -> task<> {
-    me.raw().runs_module = module;
-    me.raw().runs_function = name;
+    begin_function(me.raw(), module, name, arguments->list()->left());
     std::optional<etf::term> reason;
     try {
       if (f == nullptr) raise_error("undef");

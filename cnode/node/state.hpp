@@ -99,6 +99,7 @@ public:
   bool wants_envelopes = false;
   etf::atom runs_module{}; // The function that it runs for a caller, if any.
   etf::atom runs_function{};
+  std::optional<std::uint8_t> runs_arity{}; // It is set only until that function returns.
 
   std::deque<letter> mailbox;
   std::deque<letter> urgent; // received before all of `mailbox` (EEP 76)

@@ -1,6 +1,7 @@
 #include "otp/call.hpp"
 
 #include "etf/lists.hpp"
+#include "node/running_work.hpp"
 
 namespace remora::otp {
 
@@ -44,8 +45,7 @@ node::task<outcome> call_function(node::self me, etf::atom module, etf::atom fun
   auto const* const f = table.find(module.text(), function.text(), *count);
   if (f == nullptr)
     co_return error_of(make(am("undef")), table.trace(module.text(), function.text(), arguments));
-  me.raw().runs_module = module;
-  me.raw().runs_function = function;
+  node::begin_function(me.raw(), module, function, *count);
   auto const outbox_bytes_max = me.node().options().limits.connection.out.bytes_max;
   outcome out;
   try {
@@ -55,6 +55,7 @@ node::task<outcome> call_function(node::self me, etf::atom module, etf::atom fun
     auto const r = node::current_failure(outbox_bytes_max);
     out = raised_outcome(r, table.trace(module.text(), function.text(), arguments, r.cause));
   }
+  node::end_function(me.raw());
   // Backpressure keeps only three quarters of the outbox free, so a very large answer waits for all of it.
   while (out.value.size() > outbox_bytes_max / 2 && !me.writable(me.raw().works_for).await_ready())
     co_await me.writable(me.raw().works_for);
