@@ -125,6 +125,7 @@ struct runtime::parts {
 
   // runtime_threads.cpp
   bool submit_blocking(node::local_id process, std::function<void()> job);
+  void resume_blocked();
   void run_posted();
   node::self thread_agent();
   node::task<> start_posts(node::self me);
@@ -207,6 +208,7 @@ struct runtime::parts {
 
   node::local_id thread_agent_id = 0;
   blocking_limits pool_limits;
+  std::uint64_t signals_at_last_job = 0;
   std::optional<io::job_pool> pool;
 };
 

@@ -47,14 +47,26 @@ bool runtime::parts::submit_blocking(node::local_id process, std::function<void(
   if (!pool) {
     if (pool_limits.threads == 0) pool_limits.threads = std::max(4U, std::thread::hardware_concurrency());
     try {
-      pool.emplace(pool_limits.threads, pool_limits.queued_max, [this](node::local_id done) {
-        io::asio::post(context, [this, done] { enter([&] { core.blocking_done(done); }); });
-      });
+      pool.emplace(pool_limits.threads, pool_limits.queued_max,
+                   [this] { io::asio::post(context, [this] { resume_blocked(); }); });
     } catch (std::system_error const&) { // The system has no room for threads now.
       return false;
     }
   }
-  return pool->submit(process, std::move(job));
+  io::job_pool::job next{.id = process, .work = std::move(job), .name = {}};
+  next.name.assign(*core.find_process(process));
+  // Jobs that have come together cost less if they also return together.
+  bool const is_first =
+      std::exchange(signals_at_last_job, core.counts().signals_in) != core.counts().signals_in;
+  auto const outcome = pool->submit(std::move(next), is_first);
+  if (outcome == io::job_pool::submitted::finished) core.blocking_done(process);
+  return outcome != io::job_pool::submitted::refused;
+}
+
+void runtime::parts::resume_blocked() {
+  enter([this] {
+    for (auto const process : pool->take_finished()) core.blocking_done(process);
+  });
 }
 
 // ---- Posts

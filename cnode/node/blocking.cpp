@@ -33,8 +33,11 @@ task<> self::run_blocking(std::function<void()> work) {
     }
   };
   if (!process_->is_abandoned) {
-    if (!node_->pool_(process_->id, job)) throw overloaded();
-    process_->is_blocked = true;
+    process_->is_blocked = true; // A very short job is done before the pool returns.
+    if (!node_->pool_(process_->id, job)) {
+      process_->is_blocked = false;
+      throw overloaded();
+    }
     suspension done{*process_};
     co_await done;
   }

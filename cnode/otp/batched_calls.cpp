@@ -119,6 +119,9 @@ private:
     auto first_unsent = replies_.empty() ? 0 : replies_.size() - 1;
     for (auto withdrawn = node.withdraw_held(me_->raw()); withdrawn > 0;)
       if (!replies_[--first_unsent].value.empty()) --withdrawn;
+    // If nobody waits for what is unwritten, the answer may share a write with a worker's reply.
+    bool const is_urgent = std::ranges::any_of(replies_, [](reply const& r) { return !r.value.empty(); }) ||
+                           node.outbox_bytes() > 0;
     etf::builder answer;
     if (!replies_.empty()) answer.list(replies_.size());
     for (std::size_t i = 0; i < replies_.size(); ++i) {
@@ -129,7 +132,7 @@ private:
     }
     replies_.clear();
     if (node.connected(batcher_.node.text())) me_->send(batcher_, answer.nil().take(), false);
-    node.write_now(batcher_.node);
+    if (is_urgent) node.write_now(batcher_.node);
   }
 
   etf::reference alias_in(etf::view term) const {
