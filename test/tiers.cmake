@@ -159,6 +159,7 @@ endforeach()
 foreach(suite broadcast hidden)
   set(releases_${suite} otp27+29)
 endforeach()
+set(releases_service_health none)
 set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
 # These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So they
@@ -170,7 +171,7 @@ foreach(suite automatic_voters c_node companion_absence companion_fault discover
 endforeach()
 
 # These take longest on one release, in seconds. The others take less than 20.
-set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 entity_order 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
+set(costs service_health 35 shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 entity_order 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 60 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
   companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 20 broadcast_stop 45

@@ -9,6 +9,7 @@
 #include "face/diagnosis.hpp"
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
+#include "face/services.hpp"
 #include "face/views.hpp"
 #include "face/vm_calls.hpp"
 #include "io/cookie.hpp"
@@ -31,6 +32,7 @@ using face::health;
 
 constexpr rlim_t descriptors_min =
     4'096; // a connection each; distributions begin with 1,024 and allow far more
+constexpr auto remora_restart_time = std::chrono::seconds(2);
 
 std::string todo_for(std::string_view word) {
   auto const* const known = face::find_reason(word);
@@ -137,6 +139,30 @@ node::task<finding> check_standby(node::self me, client_options o, std::string n
   co_return found;
 }
 
+// Its supervisor may be restarting remora, so the VM is asked twice.
+node::task<bool> has_remora_stopped(node::self me, client_options o, std::string vm) {
+  auto const none = etf::make(std::vector<int>{});
+  for (bool const is_last : {false, true}) {
+    auto const answer = co_await me.rpc(etf::atom(vm), "remora_state", "has_stopped", none, timeout_of(o));
+    if (!answer || !(*answer)->is_atom("true")) co_return false;
+    if (!is_last) co_await me.sleep(remora_restart_time);
+  }
+  co_return true;
+}
+
+node::task<> check_vm_without_companion(node::self me, client_options o, std::string vm,
+                                        std::vector<finding>& out) {
+  bool const has_stopped = co_await has_remora_stopped(me, o, vm);
+  if (has_stopped)
+    out.push_back(
+        {"remora", health::ill, fmt::format("remora has stopped on {}, but the VM still runs", vm),
+         "unless that was intended, its supervisor has given up: read the VM's log, and restart the VM"});
+  else
+    out.push_back({"cluster", health::unknown, lacks_companion(vm), "query a node that runs remora"});
+  auto const services = co_await face::ask_services(me, vm);
+  face::examine_services(*services, out);
+}
+
 std::string todo_for_failure(visit::failure cause, bool follows_vm) {
   switch (cause) {
   case visit::failure::unanswered: return todo_for(node::closed_unanswered);
@@ -148,7 +174,7 @@ std::string todo_for_failure(visit::failure cause, bool follows_vm) {
   }
   return follows_vm ? "read the VM's log"
                     : "check the cookie, then TLS, then whether the node is hung; a hung VM's companion "
-                      "still answers";
+                      "still answers, and native.restart in its VM replaces a hung native service";
 }
 
 // Adds what the node and its peers report. For a VM with a companion, it returns that companion instead.
@@ -176,10 +202,12 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
       if (!face::text_of(face::part_of(*report, "election"), "lease_holder").empty())
         out.push_back(co_await check_standby(me, o, node));
+      auto const services = co_await services_of_companion(me, o, node);
+      face::examine_services(*services, out);
     } else if (auto const& failed = report ? views : report; !is_undefined(failed.error().reason)) {
       out.push_back({"cluster", health::ill, why_failed("asking for its status", failed.error().reason)});
     } else {
-      out.push_back({"cluster", health::unknown, lacks_companion(node), "query a node that runs remora"});
+      co_await check_vm_without_companion(me, o, node, out);
     }
     co_return exit_ok;
   });

@@ -6,6 +6,7 @@
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
 #include "face/screen.hpp"
+#include "face/services.hpp"
 #include "face/views.hpp"
 
 #include <fmt/format.h>
@@ -51,7 +52,8 @@ node::task<node::call_result> otp_report(node::self me, client_options const& o,
   etf::builder b;
   b.map(4).atom("node").atom(node).atom("otp_release").copy(*release);
   b.atom("processes").copy(*count).atom("visible").copy(*peers);
-  co_return b.take();
+  auto const services = co_await face::ask_services(me, node);
+  co_return face::with_services(b.take(), *services);
 }
 
 node::task<node::call_result> ask_report(node::self me, client_options const& o, std::string const& node,
@@ -61,8 +63,10 @@ node::task<node::call_result> ask_report(node::self me, client_options const& o,
   auto const answer = co_await me.rpc(etf::atom(node), "remora", function, make(std::vector<int>{}), time);
   // A VM with the package has a remora:status/0 too, which returns a tuple.
   bool const is_vm = answer ? (*answer)->arity().has_value() : is_undefined(answer.error().reason);
-  if (all || !is_vm) co_return answer;
-  co_return co_await otp_report(me, o, node);
+  if (is_vm && !all) co_return co_await otp_report(me, o, node);
+  if (all || !answer) co_return answer;
+  auto const services = co_await services_of_companion(me, o, node);
+  co_return face::with_services(*answer, *services);
 }
 
 // Over what was there before, so that it does not flicker.

@@ -7,6 +7,7 @@
 #include "etf/json.hpp"
 #include "etf/print.hpp"
 #include "etf/reader.hpp"
+#include "face/services.hpp"
 #include "io/clock.hpp"
 #include "io/cookie.hpp"
 #include "io/epmd.hpp"
@@ -283,6 +284,13 @@ node::task<std::optional<std::string>> companion_of(node::self me, client_option
   auto const name = pair ? (*pair)[0].atom_text() : std::nullopt;
   if (!name || *name == "nonode@nohost") co_return std::nullopt; // That is a standalone VM.
   co_return std::string(*name);
+}
+
+node::task<etf::term> services_of_companion(node::self me, client_options const& o, std::string node) {
+  auto const none = etf::make(std::vector<int>{});
+  auto const time = timeout_of(o) + face::service_time;
+  auto const answer = co_await me.rpc(etf::atom(node), "remora", "services", none, time);
+  co_return answer ? *answer : none;
 }
 
 client_options options_for_companion(client_options o, std::string const& companion) {

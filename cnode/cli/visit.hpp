@@ -89,6 +89,8 @@ private:
 
 // Returns nothing unless the node is a VM that has, or has had, a companion.
 node::task<std::optional<std::string>> companion_of(node::self me, client_options const& o, std::string node);
+// The native services of a companion's VM (face/services.hpp). The list is empty for any other remora node.
+node::task<etf::term> services_of_companion(node::self me, client_options const& o, std::string node);
 // The options that reach a VM's companion. A given --port is the VM's.
 client_options options_for_companion(client_options o, std::string const& companion);
 // Visits the node, or its companion if it is a VM. `node` has the companion's name by the time that `work` runs.

@@ -7,6 +7,7 @@
 #include "face/page.hpp"
 #include "face/query.hpp"
 #include "face/reasons.hpp"
+#include "face/services.hpp"
 #include "face/verdict.hpp"
 
 #include <fmt/format.h>
@@ -24,6 +25,8 @@ answer refusal(unsigned status, std::string_view why) {
 
 constexpr std::string_view json = "application/json";
 constexpr std::size_t questions_max = 2 * live::viewers_max;
+// A service that hangs must not make the scrape of its VM time out. The alert waits for many samples instead.
+constexpr auto scraped_service_time = std::chrono::seconds(1);
 
 std::uint64_t read_number(std::string_view text) {
   std::uint64_t out = 0;
@@ -54,10 +57,7 @@ answer desk::handle(request const& r) {
 }
 
 answer desk::show(request const& r, std::string_view path) {
-  if (path == "/metrics") {
-    auto const form = wanted_form(r.accept);
-    return {.type = media_type(form), .body = metrics_.write(form)};
-  }
+  if (path == "/metrics") return scrape(wanted_form(r.accept));
   if (path == "/") return {.type = "text/html; charset=utf-8", .body = std::string(page_html())};
   if (path == "/page.css") return {.type = "text/css; charset=utf-8", .body = std::string(page_css())};
   if (path == "/page.js") return {.type = "text/javascript; charset=utf-8", .body = std::string(page_js())};
@@ -84,17 +84,29 @@ answer desk::show(request const& r, std::string_view path) {
   return refusal(404, "not found; use /, /metrics, /healthz or /readyz");
 }
 
-answer desk::ask_cluster(std::function<node::task<etf::term>(node::self)> question) {
+answer desk::scrape(exposition::form form) {
+  if (!can_ask_vm(subject_) || *questions_ >= questions_max)
+    return {.type = media_type(form), .body = metrics_.write(form)};
+  return answer_later(
+      media_type(form), [s = subject_](node::self me) { return ask_own_vm(me, s, scraped_service_time); },
+      [this, form](etf::view services) { return metrics_.write(form, services); });
+}
+
+answer desk::ask_cluster(question ask) {
   if (*questions_ >= questions_max) return refusal(503, "too many requests wait for other nodes; try again");
+  return answer_later(json, std::move(ask), [](etf::view result) { return etf::to_json(result); });
+}
+
+answer desk::answer_later(std::string_view type, question ask, std::function<std::string(etf::view)> write) {
   ++*questions_;
   auto const body = std::make_shared<std::optional<std::string>>();
-  subject_.node.spawn(
-      [body, count = questions_, question = std::move(question)](node::self me) -> node::task<> {
-        auto const result = co_await question(me);
-        *body = etf::to_json(result);
-        --*count;
-      });
-  return {.type = json, .pending = [body] { return *body; }};
+  subject_.node.spawn([body, count = questions_, ask = std::move(ask),
+                       write = std::move(write)](node::self me) -> node::task<> {
+    auto const result = co_await ask(me);
+    *body = write(*result);
+    --*count;
+  });
+  return {.type = type, .pending = [body] { return *body; }};
 }
 
 answer desk::ready(bool may_look) const {

@@ -51,7 +51,10 @@ public:
 private:
   answer ready(bool may_look) const;
   answer show(request const& r, std::string_view path); // to whoever may look
-  answer ask_cluster(std::function<node::task<etf::term>(node::self)> question);
+  answer scrape(exposition::form form);
+  using question = std::function<node::task<etf::term>(node::self)>;
+  answer ask_cluster(question ask);
+  answer answer_later(std::string_view type, question ask, std::function<std::string(etf::view)> write);
 
   subject subject_;
   face::access access_;

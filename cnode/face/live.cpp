@@ -3,6 +3,7 @@
 #include "etf/json.hpp"
 #include "face/record.hpp"
 #include "face/report.hpp"
+#include "face/services.hpp"
 #include "face/views.hpp"
 
 #include <fmt/format.h>
@@ -68,7 +69,7 @@ void live::build(std::shared_ptr<shared> const& all) {
   a.built = now;
   a.built_at_event = a.of.events->last();
   record out;
-  out.add("report", report(a.of));
+  out.add("report", a.services.empty() ? report(a.of) : with_services(report(a.of), *a.services));
   if (a.views.empty())
     out.add("views", std::vector<etf::term>{own_view(a.of)});
   else
@@ -85,11 +86,22 @@ void live::ask_views(std::shared_ptr<shared> const& all) {
   a.asking = true;
   a.asked = a.of.node.now();
   a.asked_peers = std::move(peers);
+  refresh_services(all);
   a.of.node.spawn([all](node::self me) -> node::task<> {
     auto const seen = co_await collect_views(me, all->of, false);
     all->views = seen;
     all->asking = false;
     all->built = {}; // shown with the next look
+  });
+}
+
+// A service that hangs must not delay the views.
+void live::refresh_services(std::shared_ptr<shared> const& all) {
+  if (std::exchange(all->asks_services, true)) return;
+  all->of.node.spawn([all](node::self me) -> node::task<> {
+    auto const services = co_await ask_own_vm(me, all->of);
+    all->services = services;
+    all->asks_services = false;
   });
 }
 

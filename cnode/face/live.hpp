@@ -44,10 +44,13 @@ private:
     bool asking = false;
     base::time_point asked{};
     std::vector<std::string> asked_peers{};
+    etf::term services{};
+    bool asks_services = false;
   };
   struct viewer;
   static void build(std::shared_ptr<shared> const& all);
   static void ask_views(std::shared_ptr<shared> const& all);
+  static void refresh_services(std::shared_ptr<shared> const& all);
 
   std::shared_ptr<shared> all_;
 };

@@ -2,6 +2,7 @@
 
 #include "face/limits.hpp"
 #include "face/reading.hpp"
+#include "face/services.hpp"
 #include "face/verdict.hpp"
 
 #include <fmt/format.h>
@@ -35,6 +36,8 @@ struct look {
   raft::status election;
   discovery::status discovered;
   std::vector<shard::kind_status> kinds;
+  etf::view services;
+  etf::term pool;
 
   base::time_point now() const { return of.node.now(); }
   hosts::all const& hosts() const { return of.hosts; }
@@ -138,6 +141,27 @@ void add_sends(look const& l, samples& to, std::string_view figure, double divis
     if (auto const sends = part_of(troubles, "pending_sends"); !sends.empty())
       to.add(static_cast<double>(number_of(sends, figure)) / divisor, {kind.kind});
   }
+}
+
+// This node's own pool, and those of its VM's services.
+template <class Add>
+void each_pool(look const& l, Add add) {
+  if (!l.pool.empty()) add(l.of.node.name().text(), *l.pool);
+  for (auto const service : items_in(l.services))
+    if (auto const pool = part_of(service, "pool"); !pool.empty()) add(text_of(service, "node"), pool);
+}
+
+void add_pools(look const& l, samples& to, std::string_view figure) {
+  each_pool(l, [&](std::string_view node, etf::view pool) {
+    to.add(static_cast<double>(number_of(pool, figure)), {node});
+  });
+}
+
+void add_oldest_jobs(look const& l, samples& to) {
+  each_pool(l, [&](std::string_view node, etf::view pool) {
+    to.add(static_cast<double>(number_of(pool, "oldest_job_ms")) / 1'000,
+           {node, text_of(pool, "oldest_job")});
+  });
 }
 
 void add_claims(look const& l, samples& to) {
@@ -259,7 +283,8 @@ constexpr std::array all{
            [](look const& l, samples& to) { to.add(l.loop_delay); }},
     metric{"remora_problems", type::gauge, "", "kind", "Current problems; `remora status` lists them",
            [](look const& l, samples& to) {
-             auto const found = find_problems(l.of);
+             auto found = find_problems(l.of);
+             for (auto& one : judge_services(l.services)) found.push_back(std::move(one));
              for (std::size_t i = 0; i < problem_kinds.size(); ++i) {
                auto const count = std::ranges::count(found, static_cast<problem_kind>(i), &problem::kind);
                to.add(static_cast<double>(count), {problem_kinds.at(i)});
@@ -426,6 +451,25 @@ constexpr std::array all{
              to.add(vm.vm() && !vm.silent() ? 1.0 : 0.0);
            }},
 
+    metric{"remora_service_up", type::gauge, "", "service", "1 if the VM's native service answered within 1 s",
+           [](look const& l, samples& to) {
+             for (auto const one : items_in(l.services))
+               to.add(text_of(one, "state") == "running" ? 1.0 : 0.0, {text_of(one, "node")});
+           }},
+    metric{"remora_service_crashes", type::counter, "", "service", "Exits and failed restarts of its program",
+           [](look const& l, samples& to) {
+             for (auto const one : items_in(l.services))
+               to.add(static_cast<double>(number_of(one, "crashes")), {text_of(one, "node")});
+           }},
+    metric{"remora_pool_threads", type::gauge, "", "service", "Threads for blocking work, from the first job on",
+           [](look const& l, samples& to) { add_pools(l, to, "threads"); }},
+    metric{"remora_pool_busy_threads", type::gauge, "", "service", "Threads that run a job",
+           [](look const& l, samples& to) { add_pools(l, to, "busy"); }},
+    metric{"remora_pool_queued_jobs", type::gauge, "", "service", "Jobs that wait for a thread",
+           [](look const& l, samples& to) { add_pools(l, to, "queued"); }},
+    metric{"remora_pool_oldest_job_age_seconds", type::gauge, "seconds", "service function",
+           "Age of the oldest running job, or 0", add_oldest_jobs},
+
     metric{"process_cpu_seconds", type::counter, "seconds", "", "User and system CPU time",
            [](look const& l, samples& to) { to.add(l.process.cpu_seconds); }},
     metric{"process_resident_memory_bytes", type::gauge, "bytes", "", "Resident memory",
@@ -516,7 +560,7 @@ metrics::metrics(subject s) : subject_(std::move(s)), counted_(std::make_shared<
   });
 }
 
-std::string metrics::write(exposition::form f) {
+std::string metrics::write(exposition::form f, etf::view services) {
   auto const& h = subject_.hosts;
   auto peers = subject_.node.figures();
   auto rows = peers_.fold(peers);
@@ -535,7 +579,9 @@ std::string metrics::write(exposition::form f) {
                   .members = h.membership.started() ? h.membership.metrics() : swim::metrics{},
                   .election = h.election.started() ? h.election.status() : raft::status{},
                   .discovered = h.discoverer.configured() ? h.discoverer.status() : discovery::status{},
-                  .kinds = h.shards.status()};
+                  .kinds = h.shards.status(),
+                  .services = services,
+                  .pool = own_pool(subject_)};
   exposition out(f);
   for (auto const& one : all) {
     out.begin({.name = one.name, .type = one.what, .unit = one.unit, .help = one.help});

@@ -2,7 +2,7 @@
 // Prometheus, `remora settings --metrics` and the table in cnode/doc/metrics.md come from this list.
 //
 // Labels are few and bounded: peers as peer_labels.hpp says, scopes by scopes_max, reasons by reasons_max; never names,
-// groups or processes.
+// groups or processes, except the one oldest job of a pool.
 #pragma once
 
 #include "face/exposition.hpp"
@@ -27,9 +27,9 @@ public:
   // At this limit the node forgets its earlier peers, so it misses one reconnection of each.
   static constexpr std::size_t peers_remembered_max = 4'096;
 
-  explicit metrics(subject s);                                 // listens to the node from now on
-  void looped_late(base::duration by) { loop_delay_.add(by); } // a timer of the program's loop
-  std::string write(exposition::form f);
+  explicit metrics(subject s);                                    // listens to the node from now on
+  void looped_late(base::duration by) { loop_delay_.add(by); }    // a timer of the program's loop
+  std::string write(exposition::form f, etf::view services = {}); // These are the VM's (services.hpp).
 
 private:
   struct counted { // what nobody else counts

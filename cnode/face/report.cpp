@@ -7,6 +7,7 @@
 #include "face/entity_summary.hpp"
 #include "face/limits.hpp"
 #include "face/record.hpp"
+#include "face/services.hpp"
 #include "face/verdict.hpp"
 
 #include <fmt/format.h>
@@ -264,6 +265,7 @@ etf::term report(subject const& s) {
   if (h.membership.started()) out.add("membership", membership_record(h.membership, discovered));
   if (h.election.started()) out.add("election", election_record(node, h.election));
   if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
+  if (auto const pool = own_pool(s); !pool.empty()) out.add("pool", pool);
   if (s.program.own_certificate) {
     auto const ours = s.program.own_certificate();
     out.add("tls", record()

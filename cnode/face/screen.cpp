@@ -5,6 +5,7 @@
 #include "face/entity_screen.hpp"
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
+#include "face/services.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -27,15 +28,8 @@ cell right(std::string text, paint as = paint::plain) { return {std::move(text),
 // The owner's commands, such as this one, are gone in a moment.
 bool is_visitor(etf::view peer) { return is_true(peer, "command"); }
 
-void put_verdict(etf::view r, sheet& to) {
-  auto const why = texts_of(r, "not_ready");
+void put_problems(etf::view r, sheet& to) {
   auto const problems = items_of(r, "problems");
-  bool const is_healthy = why.empty() && problems.empty();
-  to.row({{text_of(r, "node"), paint::title},
-          {is_healthy    ? "ready"
-           : why.empty() ? "ready, but not healthy"
-                         : "not ready",
-           is_healthy ? paint::good : paint::bad}});
   if (problems.empty()) return;
   to.title("Problems");
   for (auto const p : problems) {
@@ -45,10 +39,23 @@ void put_verdict(etf::view r, sheet& to) {
   to.title("Node");
 }
 
+void put_verdict(etf::view r, sheet& to) {
+  auto const why = texts_of(r, "not_ready");
+  auto const problems = items_of(r, "problems");
+  bool const is_healthy = why.empty() && problems.empty();
+  to.row({{text_of(r, "node"), paint::title},
+          {is_healthy    ? "ready"
+           : why.empty() ? "ready, but not healthy"
+                         : "not ready",
+           is_healthy ? paint::good : paint::bad}});
+  put_problems(r, to);
+}
+
 void put_head(etf::view r, sheet& to) {
   auto const release = text_of(r, "otp_release");
   if (!release.empty()) {
     to.line(text_of(r, "node"), paint::title);
+    put_problems(r, to);
     return to.line(fmt::format("  OTP {}, {} processes", release, number_of(r, "processes")));
   }
   put_verdict(r, to);
@@ -273,6 +280,7 @@ std::string describe_shards(etf::view kind) {
 sheet show_report(etf::view report, etf::view before) {
   sheet out;
   put_head(report, out);
+  put_services(report, out);
   if (!text_of(report, "otp_release").empty()) {
     auto const nodes = texts_of(report, "visible");
     out.title(fmt::format("Peers: {}", nodes.size()));

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "face/chronicle.hpp"
+#include "face/pool_figures.hpp"
 #include "hosts/hosts.hpp"
 #include "node/core.hpp"
 #include "otp/otp.hpp"
@@ -29,7 +30,8 @@ struct outside {
   std::function<std::int64_t()> unix_ms;
   // Of a connection, as the kernel measures it; none: it is gone.
   std::function<std::optional<base::duration>(node::connection_id)> round_trip;
-  std::function<std::uint16_t()> port; // that the node listens on; 0: it does not
+  std::function<std::uint16_t()> port;                 // that the node listens on; 0: it does not
+  std::function<std::optional<pool_figures>()> pool{}; // There is none before the first job.
 };
 
 struct subject {

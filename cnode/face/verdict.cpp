@@ -6,6 +6,7 @@
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
+#include "face/services.hpp"
 #include "raft/lease_client.hpp"
 #include "raft/types.hpp"
 
@@ -71,6 +72,7 @@ public:
     check_entities();
     check_limits();
     check_certificate();
+    check_pool();
     std::stable_partition(found_.begin(), found_.end(),
                           [](problem const& p) { return p.blocks_readiness(); });
     return std::move(found_);
@@ -346,6 +348,13 @@ private:
     if (auto const first = subject_.program.own_certificate(); first.has_expired)
       add(problem_kind::certificate, fmt::format("its {} expired at {}", first.name, first.until),
           find_reason("certificate_ends")->todo);
+  }
+
+  void check_pool() {
+    auto const pool = own_pool(subject_);
+    if (pool.empty()) return;
+    if (auto stuck = judge_pool(std::string(subject_.node.name().text()), *pool))
+      found_.push_back(std::move(*stuck));
   }
 
   void check_limits() {

@@ -1,5 +1,5 @@
 // The health of a node, as the node itself sees it. `probe`, `/readyz`, `doctor`, `status`, the page and the metric behind the
-// alerts all show this one list.
+// alerts all show this one list. All but the probes add the problems of the VM's native services (services.hpp).
 //
 // A problem makes the node not ready only if it is the node's own. A fault elsewhere, such as a lost voter or a missing leader,
 // is seen by every node, and must not take all of them out of the load balancer.
@@ -38,12 +38,14 @@ enum class problem_kind : std::uint8_t {
   entity_messages,
   entity_store,
   certificate,
+  service,
 };
-inline constexpr std::array<std::string_view, 20> problem_kinds{
+inline constexpr std::array<std::string_view, 21> problem_kinds{
     "draining",       "starting",        "minority",        "vm",           "link",
     "discovery",      "member",          "scope",           "leader",       "voter",
     "election_name",  "limits",          "singleton",       "entities",     "entity_starts",
-    "entity_crashes", "entity_overload", "entity_messages", "entity_store", "certificate"};
+    "entity_crashes", "entity_overload", "entity_messages", "entity_store", "certificate",
+    "service"};
 
 struct problem {
   problem_kind kind;

@@ -6,6 +6,7 @@
 #include "face/reading.hpp"
 #include "face/record.hpp"
 #include "face/report.hpp"
+#include "face/services.hpp"
 #include "face/verdict.hpp"
 #include "face/vm_calls.hpp"
 
@@ -129,6 +130,7 @@ void install(subject const& s) {
   f.add("remora", "confirmed_views", 0,
         [shared](node::self me, etf::term) { return collect_views(me, *shared, true, confirmation_time); });
   install_entities(s);
+  install_services(s);
 }
 
 } // namespace remora::face

@@ -20,7 +20,7 @@ inline constexpr std::size_t view_bytes_max = 1U << 20U; // of one peer; what is
 node::task<etf::term> collect_views(node::self me, subject const& s, bool settings,
                                     base::duration calls_time = view_time);
 
-// remora:status/0, view/0, views/0 and confirmed_views/0, and the functions of entities.hpp.
+// remora:status/0, view/0, views/0 and confirmed_views/0, and the functions of entities.hpp and services.hpp.
 void install(subject const& s);
 
 } // namespace remora::face

@@ -18,7 +18,8 @@ face::subject runtime::parts::subject() {
           .system = {.usage = io::usage_now,
                      .unix_ms = io::unix_ms,
                      .round_trip = [this](node::connection_id id) { return driver.round_trip(id); },
-                     .port = [this] { return port; }}};
+                     .port = [this] { return port; },
+                     .pool = [this] { return pool ? std::optional(pool->figures()) : std::nullopt; }}};
 }
 
 // A token's file is read before anything listens.

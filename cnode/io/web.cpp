@@ -166,9 +166,10 @@ asio::awaitable<void> web::shared::converse(shared& all, visitor_ptr who) {
       auto going = go_on(all, std::move(who), std::move(answer));
       co_return co_await std::move(going);
     }
-    while (answer.pending) {
+    for (std::chrono::microseconds pause(250); answer.pending;
+         pause *= pause < all.limits.look_time ? 2 : 1) {
       within(all.limits.request_time, who);
-      who->pause.expires_after(all.limits.look_time);
+      who->pause.expires_after(pause);
       co_await who->pause.async_wait(as_result);
       if (!all.acceptor.is_open() || !who->connection.is_open()) co_return;
       if (auto body = answer.pending()) answer = {.type = answer.type, .body = std::move(*body)};

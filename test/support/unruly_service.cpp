@@ -118,6 +118,38 @@ void add_streams(runtime& service) {
   });
 }
 
+// NOLINTNEXTLINE(misc-no-recursion): It overflows the stack.
+int descend(int depth) {
+  std::array<char volatile, 256> frame{};
+  return depth < 0 ? 0 : descend(depth + 1) + frame[0];
+}
+
+void crash(std::string const& how) {
+  int volatile* volatile nowhere = nullptr;
+  if (how == "null") *nowhere = 1;
+  if (how == "overflow") (void)descend(0);
+  if (how == "exception") std::thread([] { throw std::runtime_error("uncaught"); }).join();
+  (void)std::raise(std::stoi(how));
+}
+
+class crasher : public node::server {
+  answer handle_call(node::self, node::caller const&, etf::view how) override {
+    crash(etf::decode<std::string>(how));
+    return std::nullopt;
+  }
+};
+
+void add_crashes(runtime& service) {
+  auto& f = service.functions();
+  service.spawn(node::serve<crasher>(), "crasher");
+  f.add("m", "crash", crash);
+  f.add_blocking("m", "crash_on_pool", crash);
+  f.add("m", "crash_later", [](node::self me, std::string how) -> node::task<> {
+    co_await me.sleep(std::chrono::milliseconds(1));
+    crash(how);
+  });
+}
+
 void add_mistake(node::functions& f, std::string_view mistake) {
   auto const nothing = [] {};
   if (mistake == "twice") f.add("m", "pid", nothing);
@@ -129,7 +161,7 @@ void add_mistake(node::functions& f, std::string_view mistake) {
 
 void prepare(runtime& service) {
   auto& f = service.functions();
-  service.limit_blocking({.threads = 1, .queued_max = 5000});
+  service.limit_blocking({.threads = std::getenv("TWO_THREADS") != nullptr ? 2U : 1U, .queued_max = 5000});
   service.on_ready([](auto const&) { ++ready_calls; });
   service.on_event([](auto const&) {});
   f.add("m", "ready_calls", [] { return ready_calls; });
@@ -161,13 +193,16 @@ void prepare(runtime& service) {
   f.add_blocking("m", "output_of", output_of);
   f.add_blocking("m", "shell", [](std::string const& command) { return std::system(command.c_str()); });
   f.add_blocking("m", "signal", [](int number) { (void)std::raise(number); });
+  f.add_blocking("m", "sleep", [](unsigned ms) { ::usleep(ms * 1000); });
   add_streams(service);
+  add_crashes(service);
   if (auto const* const mistake = std::getenv("MISTAKE")) add_mistake(f, mistake);
 }
 
 } // namespace
 
 int main(int argc, char** argv) {
-  for (int const number : {SIGSEGV, SIGABRT}) (void)std::signal(number, [](int) { ::_exit(70); });
+  if (std::getenv("NO_HANDLERS") == nullptr)
+    for (int const number : {SIGSEGV, SIGABRT}) (void)std::signal(number, [](int) { ::_exit(70); });
   return run_service(argc, argv, prepare);
 }

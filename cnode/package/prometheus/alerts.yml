@@ -25,7 +25,7 @@ groups:
           summary: "{{ $labels.instance }} sees less than half of the members"
           description: "It is on the minority side of a partition, so /readyz fails."
       - alert: RemoraUnhealthy
-        expr: remora_problems{kind=~"starting|vm|link|scope|voter|election_name|singleton|entities|entity_store"} > 0
+        expr: remora_problems{kind=~"starting|vm|link|scope|voter|election_name|singleton|entities|entity_store|service"} > 0
         for: 2m
         labels: {severity: warning}
         annotations:

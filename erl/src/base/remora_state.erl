@@ -37,7 +37,7 @@
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
 -export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1, early_names/0, set_early_names/1]).
 -export([companion_always_dials/0, set_companion_always_dials/1]).
--export([set_vm_stopping/0, is_vm_stopping/0]).
+-export([set_vm_stopping/0, is_vm_stopping/0, has_stopped/0]).
 -export([subscriptions/1, set_subscriptions/2]).
 
 -export_type([solitude/0]).
@@ -388,6 +388,10 @@ set_vm_stopping() -> persistent_term:put({?MODULE, vm_stopping}, true).
 -spec is_vm_stopping() -> boolean().
 is_vm_stopping() ->
     persistent_term:get({?MODULE, vm_stopping}, false) orelse element(1, init:get_status()) =:= stopping.
+
+%% @doc Whether remora has run on this VM, and the VM goes on without it. `remora doctor' calls this.
+-spec has_stopped() -> boolean().
+has_stopped() -> epoch() > 0 andalso ets:whereis(remora_info) =:= undefined andalso not is_vm_stopping().
 
 %% The tables are gone when the supervisor is.
 info(Key, Default) ->
