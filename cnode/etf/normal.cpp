@@ -1,11 +1,14 @@
 #include "etf/normal.hpp"
 
 #include "base/check.hpp"
+#include "base/keyed_hash.hpp"
 #include "base/work.hpp"
 #include "etf/tags.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
+#include <optional>
 #include <utility>
 
 namespace remora::etf {
@@ -21,6 +24,104 @@ bool has_parts(view v) {
   auto const what = v.what();
   return what == kind::list || what == kind::map || what == kind::tuple;
 }
+
+// Keys without a list or a map in them have only one spelling, so a hash table of their bytes finds equal ones.
+class plain_keys {
+public:
+  explicit plain_keys(base::bytes_view canonical) : in_(canonical) {}
+  plain_keys(plain_keys const&) = delete;
+  plain_keys& operator=(plain_keys const&) = delete;
+  ~plain_keys() { base::work::add(steps_); }
+
+  // It returns nothing at the first key that is not plain.
+  std::optional<bool> has_equal() {
+    for (skip_to_map(1); !maps_.empty();) {
+      auto& map = maps_.back();
+      if (map.pairs_left == 0) {
+        auto const closed = map;
+        maps_.pop_back();
+        tables_.truncate(closed.table);
+        skip_to_map(closed.terms_after);
+        continue;
+      }
+      --map.pairs_left;
+      auto const key = at_;
+      if (!skip_key()) return std::nullopt;
+      if (!insert(map, key)) return true;
+      skip_to_map(1);
+    }
+    return false;
+  }
+
+private:
+  using place = std::uint32_t; // It is where a key begins, which is never 0.
+  static constexpr std::size_t unhashed_pairs_max = 4;
+
+  struct open_map {
+    std::size_t pairs_left;
+    std::size_t terms_after; // Up to the next key of the outer map.
+    std::size_t table;       // Where its table begins.
+    std::size_t places;      // It is a power of two.
+  };
+
+  term_head next_head() {
+    auto const head = head_of(in_.data() + at_);
+    at_ += head.size;
+    ++steps_;
+    return head;
+  }
+
+  // Passes so many terms, but stops within a map of several pairs, which it opens.
+  void skip_to_map(std::size_t terms) {
+    while (terms > 0) {
+      bool const is_map = in_[at_] == tag::map;
+      auto const parts = next_head().parts;
+      if (is_map && parts > 2) return open(parts / 2, terms - 1);
+      terms += parts - 1;
+    }
+  }
+
+  void open(std::size_t pairs, std::size_t terms_after) {
+    auto const places = std::bit_ceil(2 * pairs);
+    maps_.push_back(
+        {.pairs_left = pairs, .terms_after = terms_after, .table = tables_.size(), .places = places});
+    std::memset(tables_.room(places * sizeof(place)), 0, places * sizeof(place));
+    tables_.commit(places * sizeof(place));
+  }
+
+  bool skip_key() {
+    for (std::size_t terms = 1; terms > 0; terms += next_head().parts - 1)
+      if (in_[at_] == tag::list || in_[at_] == tag::map) return false;
+    return true;
+  }
+
+  // The key ends here. No term is the beginning of another, so its own length is enough for a comparison.
+  bool insert(open_map const& map, std::size_t begin) {
+    auto const key = in_.subspan(begin, at_ - begin);
+    for (auto index = map.places > 2 * unhashed_pairs_max ? scattered(key) : 0;; ++index) {
+      auto* const slot = tables_.data() + map.table + (index & (map.places - 1)) * sizeof(place);
+      auto const other = load_be<place>(slot);
+      steps_ += 1 + key.size() / base::work_bytes;
+      if (other == 0) {
+        base::store_be(slot, static_cast<place>(begin));
+        return true;
+      }
+      if (std::memcmp(in_.data() + other, key.data(), key.size()) == 0) return false;
+    }
+  }
+
+  // The keyed hash is linear, so consecutive keys could fill long runs of places.
+  static std::size_t scattered(base::bytes_view key) {
+    auto const hash = base::keyed_hash(base::as_text(key));
+    return static_cast<std::size_t>((hash ^ hash >> 29U) * 0x9e3779b97f4a7c15U >> 32U);
+  }
+
+  base::bytes_view in_;
+  std::size_t at_ = 0;
+  std::size_t steps_ = 0;
+  boost::container::small_vector<open_map, 8> maps_;
+  base::buffer tables_; // Those of all open maps.
+};
 
 } // namespace
 
@@ -323,6 +424,7 @@ term normalised(view v) {
 }
 
 bool has_equal_keys(base::bytes_view canonical) {
+  if (auto const found = plain_keys(canonical).has_equal()) return *found;
   return normal_form(canonical, normal_form::purpose::keys).has_equal_keys();
 }
 

@@ -335,6 +335,22 @@ TEST_CASE("normal: a key that comes twice is found beside a value that has keys"
   CHECK_THROWS_AS(b.take(), etf::invalid_term);
 }
 
+TEST_CASE("normal: a key that comes twice is found in a map of any size, at a cost by its length") {
+  for (std::size_t const pairs : {2U, 4U, 5U, 33U, 10'000U})
+    for (std::size_t const last : {std::size_t{0}, pairs / 2 - 1, pairs - 2, pairs - 1}) {
+      etf::builder b;
+      b.tuple(2).map(pairs);
+      for (std::size_t i = 0; i < pairs; ++i) {
+        b.tuple(1).binary(std::to_string((i + 1 == pairs ? last : i) * 7919 % 1'000'003));
+        b.map(2).tuple(1).binary("0").nil().integer(1).nil(); // It shares a key with the outer map.
+      }
+      b.nil();
+      CAPTURE(pairs);
+      CAPTURE(last);
+      CHECK(steps_of([&] { CHECK(etf::has_equal_keys(b.bytes()) == (last + 1 != pairs)); }) <= 16 * pairs);
+    }
+}
+
 TEST_CASE("normal: the same as by recursion and copies") {
   base::random random(29);
   std::size_t with_equal_keys = 0;
