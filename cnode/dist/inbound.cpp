@@ -19,6 +19,15 @@ frame_failure failure(frame_error why, std::string_view detail = {}) {
   return {.why = why, .detail = detail};
 }
 
+// Each growth copies what has come. The count of fragments is believed up to a multiple of that.
+void reserve_for_rest(base::buffer& payload, std::size_t part_bytes, std::uint64_t parts_left) {
+  if (payload.size() + part_bytes <= payload.capacity() || payload.size() < reserve_bytes_max) return;
+  auto const parts = std::min<std::uint64_t>(parts_left, 3 * payload.size() / part_bytes);
+  // Half as much again at least, or wrong counts could force a copy for each fragment.
+  payload.reserve(payload.size() +
+                  std::max(static_cast<std::size_t>(parts) * part_bytes, payload.size() / 2));
+}
+
 } // namespace
 
 std::string_view describe(frame_error e) {
@@ -254,6 +263,7 @@ inbound::outcome inbound::next_fragment(base::bytes_view rest) {
     p.too_large = true;
   }
   if (!p.too_large) {
+    reserve_for_rest(p.payload, part.size(), fragment);
     p.payload.append(part);
     fragmented_bytes_ += part.size();
   }

@@ -7,7 +7,7 @@
 
 namespace remora::io {
 
-// Runs until the io_context stops.
+// Runs until the io_context stops. Meanwhile large blocks are kept for reuse, for two seconds at most.
 asio::awaitable<void> trim_memory_after_bursts(node::counters const& counters);
 
 } // namespace remora::io

@@ -504,8 +504,9 @@ void runtime::parts::begin(std::uint32_t creation) {
     driver.serve(std::move(*acceptor));
     serve_owner();
     io::asio::co_spawn(context, look_at_own_host(), io::rethrow);
-    io::asio::co_spawn(context, io::trim_memory_after_bursts(core.counts()), io::rethrow);
   }
+  if (options.accept || own_context)
+    io::asio::co_spawn(context, io::trim_memory_after_bursts(core.counts()), io::rethrow);
   driver.settle();
   if (keys_watch) io::asio::co_spawn(context, read_keys(keys_path), io::rethrow); // the start took a while
   if (options.accept && !options.lifeline_stdin) {
