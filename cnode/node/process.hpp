@@ -188,6 +188,8 @@ public:
   // spawn_request/5: the answer comes as {spawn_reply, Ref, ok, Pid} or {spawn_reply, Ref, error, Reason}.
   etf::reference spawn_request(etf::atom const& peer, std::string_view module, std::string_view function,
                                etf::view arguments, spawn_options options);
+  etf::reference spawn_request(etf::atom const& peer, std::string_view module, std::string_view function,
+                               etf::term const& arguments, spawn_options options); // They are not copied.
 
   // A process of this node, of the same group leader. With options.monitor and `monitor` given, its reference
   // is there.

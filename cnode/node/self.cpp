@@ -185,6 +185,10 @@ namespace {
 constexpr std::size_t shared_bytes_min =
     16U << 10U; // smaller terms are copied: sharing would keep the rest alive
 
+etf::term part_of(etf::term const& whole, etf::view part) {
+  return part.bytes().size() >= shared_bytes_min ? whole.part(part) : etf::term(part);
+}
+
 // A signal without its message would cost the connection.
 void require_term(etf::view message) {
   if (message.empty()) throw etf::invalid_term("a term is empty");
@@ -295,8 +299,7 @@ send_status self::cast(destination const& to, etf::view request) {
 
 etf::term self::keep(etf::view part) const {
   auto const* const message = process_->current;
-  bool const share = message != nullptr && part.bytes().size() >= shared_bytes_min && message->contains(part);
-  return share ? message->part(part) : etf::term(part);
+  return message != nullptr && message->contains(part) ? part_of(*message, part) : etf::term(part);
 }
 
 namespace {
@@ -371,7 +374,7 @@ task<call_result> self::call(destination to, etf::term request, base::duration t
       co_await receive_within(timeout, [&](etf::view message) { return answers(message, *tag, *ref_term); });
   demonitor(ref);
   if (!answer) co_return call_failure::because(etf::make(etf::am("timeout")));
-  if ((*answer)->arity() == 2U) co_return etf::term((*(*answer)->tuple<2>())[1]);
+  if ((*answer)->arity() == 2U) co_return part_of(*answer, (*(*answer)->tuple<2>())[1]);
   auto const reason = (*(*answer)->tuple<5>())[4];
   if (!reason.is_atom("noconnection")) co_return call_failure::because(etf::term(reason));
   auto const& node = to.where();
@@ -380,16 +383,22 @@ task<call_result> self::call(destination to, etf::term request, base::duration t
 
 etf::reference self::spawn_request(etf::atom const& peer_name, std::string_view module,
                                    std::string_view function, etf::view arguments, spawn_options options) {
+  return spawn_request(peer_name, module, function, etf::term(arguments), options);
+}
+
+etf::reference self::spawn_request(etf::atom const& peer_name, std::string_view module,
+                                   std::string_view function, etf::term const& arguments,
+                                   spawn_options options) {
   node_->require_own_thread();
   auto const ref = node_->new_reference();
   std::vector<etf::term> flags;
   if (options.monitor) flags.push_back(etf::make(etf::am("monitor")));
   if (options.link) flags.push_back(etf::make(etf::am("link")));
   auto const option_list = etf::make(flags);
-  auto const count = arguments.list()->left();
+  auto const count = arguments->list()->left();
   base::check(count <= 255, "spawn_request: at most 255 arguments");
   if (peer_name == node_->name()) {
-    node_->spawn_here(*process_, ref, module, function, etf::term(arguments), options);
+    node_->spawn_here(*process_, ref, module, function, arguments, options);
     return ref;
   }
   process_->spawns.emplace(ref, pending_spawn{.peer = peer_name, .options = options});
@@ -399,7 +408,7 @@ etf::reference self::spawn_request(etf::atom const& peer_name, std::string_view 
         dist::write::spawn_request(b, ref, process_->pid, process_->leader, module, function,
                                    static_cast<std::uint8_t>(count), *option_list);
       },
-      etf::term(arguments));
+      arguments);
   if (status == send_status::dropped && node_->find_peer(peer_name.text()) == nullptr) {
     process_->spawns.erase(ref);
     node_->deliver(*process_, etf::make(etf::tup(etf::am("spawn_reply"), ref, etf::am("error"),
@@ -434,14 +443,21 @@ bool is_spawn_reply(etf::view message, etf::view ref) {
 
 etf::term erpc_error(etf::view what) { return etf::make(etf::tup(etf::am("erpc"), what)); }
 
+// What the function has returned, if it has.
+std::optional<etf::view> erpc_value(etf::view reason, etf::view result_ref) {
+  auto const triple = reason.tuple<3>();
+  if (!triple || (*triple)[0] != result_ref || !(*triple)[1].is_atom("return")) return std::nullopt;
+  return (*triple)[2];
+}
+
 } // namespace
 
 call_result erpc_outcome(etf::view reason, etf::view result_ref) {
+  if (auto const value = erpc_value(reason, result_ref)) return etf::term(*value);
   auto const arity = reason.arity();
   if (arity == 3U) {
     auto const [ref, how, value] = *reason.tuple<3>();
     if (ref == result_ref) {
-      if (how.is_atom("return")) return etf::term(value);
       if (how.is_atom("throw")) return call_failure::because(etf::make(etf::tup(etf::am("throw"), value)));
       if (how.is_atom("exit"))
         return call_failure::because(
@@ -496,7 +512,11 @@ call_result self::end_rpc(open_rpc const& open, std::optional<etf::term> const& 
   if (refused) return erpc_failed((*(*said)->tuple<4>())[3]);
   if (!said && process_->spawns.erase(open.ref) > 0) return erpc_failed(etf::make(etf::am("timeout")));
   node_->take_message(*process_, [&](etf::view m) { return is_spawn_reply(m, *open.req); });
-  if (said) return erpc_outcome((*(*said)->tuple<5>())[4], *open.result);
+  if (said) {
+    auto const reason = (*(*said)->tuple<5>())[4];
+    if (auto const value = erpc_value(reason, *open.result)) return part_of(*said, *value);
+    return erpc_outcome(reason, *open.result);
+  }
   demonitor(open.ref);
   return erpc_failed(etf::make(etf::am("timeout")));
 }
@@ -515,7 +535,7 @@ task<call_result> self::rpc(etf::atom peer_name, std::string module, std::string
 task<base::result<etf::pid, call_failure>> self::spawn_at(etf::atom peer_name, std::string module,
                                                           std::string function, etf::term arguments,
                                                           spawn_options options, base::duration timeout) {
-  auto const req = spawn_request(peer_name, module, function, *arguments, options);
+  auto const req = spawn_request(peer_name, module, function, arguments, options);
   auto const req_term = etf::make(req);
   auto const reply =
       co_await receive_within(timeout, [&](etf::view m) { return is_spawn_reply(m, *req_term); });
