@@ -1,13 +1,6 @@
 #include "c_api/call.hpp"
 
-#include "io/clock.hpp"
 #include "os/completion.hpp"
-
-#include <algorithm>
-#include <cerrno>
-#include <climits>
-#include <poll.h>
-#include <system_error>
 
 namespace remora::c_api {
 
@@ -42,6 +35,7 @@ public:
 private:
   node::task<> run(node::self me, node_call const& call) {
     *process_ = me.pid();
+    node_.sends.forward();
     try {
       result_ = co_await call(me, program_of(me, node_));
     } catch (...) {
@@ -85,22 +79,6 @@ node::self program_of(node::self me, remora_node const& node) {
   auto* const program = me.node().find_process(node.process);
   if (program == nullptr) fail_as_stopped();
   return {me.node(), *program};
-}
-
-void await_readable(int descriptor, deadline until) {
-  pollfd wanted{.fd = descriptor, .events = POLLIN, .revents = 0};
-  do {
-    auto const left =
-        until ? std::chrono::ceil<std::chrono::milliseconds>(*until - io::now()).count() : INT_MAX;
-    int const ready = ::poll(&wanted, 1, static_cast<int>(std::clamp<std::int64_t>(left, 0, INT_MAX)));
-    if (ready > 0) return;
-    if (ready < 0 && errno != EINTR) throw std::system_error(errno, std::generic_category(), "poll");
-  } while (!until || io::now() < *until);
-  throw timed_out();
-}
-
-deadline deadline_after(std::int64_t ms) {
-  return ms < 0 ? deadline() : io::now() + std::chrono::milliseconds(ms);
 }
 
 } // namespace remora::c_api

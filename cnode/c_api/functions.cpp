@@ -2,12 +2,14 @@
 #include "remora.h"
 
 #include "c_api/call.hpp"
-#include "c_api/lifecycle.hpp"
+#include "c_api/node_thread.hpp"
 #include "etf/ei.hpp"
 #include "etf/lists.hpp"
 #include "etf/print.hpp"
 
 #include <fmt/format.h>
+
+#include <algorithm>
 
 using namespace remora;
 using namespace remora::c_api;
@@ -25,7 +27,7 @@ etf::term name_term(char const* name) { return etf::make(etf::am(given(name))); 
 etf::atom node_name(char const* name) {
   if (!etf::is_node_text(given(name)))
     fail(fmt::format("\"{}\" is not a node name, which is NAME@HOST", name));
-  return etf::atom::recent(name);
+  return etf::atom(name); // An exit handler cannot use recent(), whose table ends with its thread.
 }
 
 node::destination registered(char const* peer, char const* name) {
@@ -39,10 +41,10 @@ etf::pid pid_of(erlang_pid const* p) {
 
 etf::reference reference_of(erlang_ref const* ref) {
   if (given(ref)->len < 1 || ref->len > std::ssize(ref->n)) fail("a reference has 1 to 5 words");
-  ei_x_buff x;
-  ei_x_new(&x);
-  ei_x_encode_ref(&x, ref);
-  return etf::decode<etf::reference>(etf::from_ei(&x));
+  etf::reference out{
+      .node = node_name(ref->node), .creation = ref->creation, .count = static_cast<std::uint32_t>(ref->len)};
+  std::copy_n(ref->n, out.count, out.words.begin());
+  return out;
 }
 
 void fill(ei_x_buff* x, etf::view term, bool with_version) {
@@ -65,14 +67,10 @@ node::task<> connect_or_fail(node::self me, etf::atom peer, deadline until) {
     fail(fmt::format("cannot connect to {}: {}", peer.text(), why->text.empty() ? why->word : why->text));
 }
 
-etf::atom node_of(node::destination const& to) { return to.where(); }
-etf::atom node_of(etf::reference const& alias) { return alias.node; }
-
-template <class Address>
-node::task<int> send_as_program(node::self me, remora_node* node, Address to, etf::term message,
+node::task<int> send_as_program(node::self me, remora_node* node, queued_sends::item const& next,
                                 int timeout) {
-  node::require_sendable(message, me.node().options().limits.connection.out.bytes_max);
-  auto const peer = node_of(to);
+  node::require_sendable(next.message, me.node().options().limits.connection.out.bytes_max);
+  auto const peer = next.peer();
   auto const until = deadline_after(timeout);
   if (!me.node().connected(peer.text()) && peer != me.node().name() && me.node().is_barred(peer))
     fail(fmt::format("cannot connect to {}: dist_auto_connect forbids it", peer.text()));
@@ -83,10 +81,22 @@ node::task<int> send_as_program(node::self me, remora_node* node, Address to, et
   }
   if (node->is_stopping) fail_as_stopped();
   bool const is_up = peer == me.node().name() || me.node().connected(peer.text());
-  if (!is_up || program_of(me, *node).send(to, message) == node::send_status::dropped)
+  program_of(me, *node); // It fails if the program's process was killed meanwhile.
+  if (!is_up || node->sends.send_now(next) == node::send_status::dropped)
     fail(fmt::format("the connection to {} is lost", peer.text()));
-  node->peers.note_sent(peer);
   co_return 0;
+}
+
+// `address` is called within guarded().
+int send_term(remora_node* node, auto const& address, char const* term, int size, int timeout) {
+  return guarded([&] {
+    require_usable(node);
+    pthread_testcancel();
+    queued_sends::item next{.to = address(), .message = term_of(term, size)};
+    if (node->sends.try_push(next)) return 0;
+    return run_on_node(node,
+                       [&](node::self me, node::self) { return send_as_program(me, node, next, timeout); });
+  });
 }
 
 int take_reply(node::call_result const& result, ei_x_buff* reply, bool is_timeout) {
@@ -107,16 +117,6 @@ node::task<int> call_server(node::self me, node::destination to, etf::term reque
 
 bool is_erpc_timeout(etf::view reason) {
   return reason == *etf::make(etf::tup(etf::am("error"), etf::tup(etf::am("erpc"), etf::am("timeout"))));
-}
-
-io::inbox::item next_message(remora_node& node, deadline until) {
-  pthread_testcancel();
-  for (;; await_readable(node.messages.descriptor(), until)) {
-    cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
-    bool const was_closed = node.messages.is_closed();
-    if (auto next = node.messages.pop()) return std::move(*next);
-    if (was_closed) fail_as_stopped();
-  }
 }
 
 hosts::names& global_names(remora_node* node) { return node->service.names(); }
@@ -172,11 +172,14 @@ int remora_receive(remora_node* node, erlang_msg* message, ei_x_buff* x, int tim
     *given(message) = {};
     given(x);
     require_usable(node);
-    auto const next = next_message(*node, deadline_after(timeout));
-    auto [term, sender, sent_to_name] = *next.envelope->tuple<3>();
-    message->msgtype = sent_to_name.is_atom("true") ? ERL_REG_SEND : ERL_SEND;
-    if (message->msgtype == ERL_REG_SEND) next.own_name.text().copy(message->toname, etf::atom_bytes_max);
-    if (auto const exit = term.tuple<3>(); exit && next.is_local && (*exit)[0].is_atom("EXIT")) {
+    auto const next = node->messages.pop(deadline_after(timeout));
+    if (!next) fail_as_stopped();
+    auto term = *next->message;
+    auto sender = *next->sender;
+    message->msgtype = next->is_sent_to_name ? ERL_REG_SEND : ERL_SEND;
+    if (next->is_sent_to_name) next->own_name.text().copy(message->toname, etf::atom_bytes_max);
+    if (auto const exit = next->is_local ? term.tuple<3>() : std::nullopt;
+        exit && (*exit)[0].is_atom("EXIT")) {
       message->msgtype = ERL_EXIT;
       sender = (*exit)[1];
       term = (*exit)[2];
@@ -197,22 +200,19 @@ int remora_reg_send(remora_node* node, char const* peer, char const* name, char 
 }
 
 int remora_send_tmo(remora_node* node, erlang_pid const* to, char const* term, int size, int timeout) {
-  return on_node(node, [&](node::self me, node::self) {
-    return send_as_program(me, node, node::destination(pid_of(to)), term_of(term, size), timeout);
-  });
+  return send_term(
+      node, [&] { return node::destination(pid_of(to)); }, term, size, timeout);
 }
 
 int remora_reg_send_tmo(remora_node* node, char const* peer, char const* name, char const* term, int size,
                         int timeout) {
-  return on_node(node, [&](node::self me, node::self) {
-    return send_as_program(me, node, registered(peer, name), term_of(term, size), timeout);
-  });
+  return send_term(
+      node, [&] { return registered(peer, name); }, term, size, timeout);
 }
 
 int remora_alias_send(remora_node* node, erlang_ref const* alias, char const* term, int size, int timeout) {
-  return on_node(node, [&](node::self me, node::self) {
-    return send_as_program(me, node, reference_of(alias), term_of(term, size), timeout);
-  });
+  return send_term(
+      node, [&] { return reference_of(alias); }, term, size, timeout);
 }
 
 int remora_call(remora_node* node, erlang_pid const* to, char const* request, int size, ei_x_buff* reply,

@@ -1,9 +1,9 @@
 #include "c_api/lifecycle.hpp"
 
 #include "c_api/call.hpp"
+#include "c_api/node_thread.hpp"
 #include "cli/run.hpp"
 #include "cli/together.hpp"
-#include "etf/ei.hpp"
 #include "io/process.hpp"
 
 #include <openssl/ssl.h>
@@ -21,6 +21,7 @@ std::set<remora_node*>* running = nullptr;
 void flush_node(remora_node& node, bool is_stopping) {
   on_node(&node, [&](node::self me, node::self) -> node::task<int> {
     node.is_stopping |= is_stopping;
+    if (is_stopping) node.sends.forward_and_close();
     if (node.before_flush) node.before_flush();
     co_await node.peers.flush_all(me);
     co_return 0;
@@ -45,23 +46,6 @@ void install_exit_handlers() {
   running = new std::set<remora_node*>;
 }
 
-// While the inbox is full, messages stay in the mailbox, and a full mailbox pauses the senders' connections.
-node::task<> forward_messages(node::self me, remora_node& node) {
-  auto const wake = [&node] {
-    (void)node.service.post([&node](node::self waker) {
-      if (auto* const program = waker.node().find_process(node.process))
-        node::self(waker.node(), *program).wait_until(waker.node().now());
-    });
-  };
-  auto const nothing = [](etf::view) { return false; };
-  me.raw().suspended = true; // Otherwise the mailbox of a waiting process may exceed its limit.
-  while (true) {
-    while (node.messages.is_full(wake)) co_await me.receive_until(std::nullopt, nothing);
-    auto envelope = co_await me.receive();
-    node.messages.push({std::move(envelope), me.raw().name, me.speaker() == me.node().name()});
-  }
-}
-
 // The program's own log is not ours to open, so lines go to standard error as text.
 std::function<void(io::event const&)> logger_of(cli::settings const& s) {
   if (s.log_format != "text") fail("the C API logs as text, so it does not take --log-format");
@@ -74,30 +58,7 @@ std::function<void(io::event const&)> logger_of(cli::settings const& s) {
   };
 }
 
-void run_node(remora_node& node, std::promise<void> started) {
-  bool is_ready = false;
-  node.service.on_ready([&](runtime::ready_info const&) {
-    auto& core = node.service.node();
-    node.process = core.spawn([&](node::self me) { return forward_messages(me, node); });
-    core.find_process(node.process)->wants_envelopes = true;
-    core.find_process(node.process)->trap_exit = true;
-    core.find_process(node.process)->vital = true; // If it is killed, the node stops.
-    to_ei_pid(etf::make(node.process), &node.process_for_ei);
-    node.peers.start(core, node.process);
-    is_ready = true;
-    started.set_value();
-  });
-  auto const result = node.service.run();
-  node.messages.close();
-  if (!is_ready) started.set_exception(std::make_exception_ptr(std::runtime_error(result.detail)));
-}
-
 } // namespace
-
-void to_ei_pid(etf::view pid, erlang_pid* out) {
-  int index = 0;
-  if (ei_decode_pid(etf::to_ei(pid), &index, given(out)) != 0) *out = {};
-}
 
 cli::settings read_settings(char const* name, char const* const* options) {
   std::vector<char const*> arguments{"remora_start", "--name", given(name)};
@@ -126,7 +87,7 @@ void start_node(remora_node& node) {
   auto ready = started.get_future();
   auto const before = io::block_signals(); // The thread inherits this, so signals stay the program's.
   int const created = guarded([&] {
-    node.thread = std::thread(run_node, std::ref(node), std::move(started));
+    node.thread = std::thread(node_thread::run, std::ref(node), std::move(started));
     return 0;
   });
   pthread_sigmask(SIG_SETMASK, &before, nullptr);

@@ -13,6 +13,4 @@ cli::settings read_settings(char const* name, char const* const* options);
 node_ptr make_node(cli::settings const& settings);
 void start_node(remora_node& node);
 
-void to_ei_pid(etf::view pid, erlang_pid* out);
-
 } // namespace remora::c_api

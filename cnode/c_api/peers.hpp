@@ -2,6 +2,7 @@
 // All of this runs on the node's thread.
 #pragma once
 
+#include "c_api/waiting.hpp"
 #include "node/core.hpp"
 
 #include <optional>
@@ -9,8 +10,6 @@
 #include <string>
 
 namespace remora::c_api {
-
-using deadline = std::optional<base::time_point>;
 
 node::peer_figures figures_of(node::core const& node, etf::atom const& name); // Empty if it is not connected.
 

@@ -40,6 +40,9 @@ class io_context;
 
 namespace remora {
 
+namespace c_api {
+class node_thread;
+}
 namespace relink {
 class relay;
 }
@@ -241,6 +244,7 @@ private:
   bool post_process(node::body run);
   void install();
   struct parts;
+  friend class c_api::node_thread;
   friend class relink::relay;
   std::unique_ptr<parts> parts_;
 };

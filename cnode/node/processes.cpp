@@ -25,6 +25,7 @@ etf::term wire_object(destination const& target) {
 }
 
 constexpr std::size_t large_reason_bytes = 1U << 20U;
+constexpr std::size_t enveloped_bytes_max = 4096; // See process::wants_envelopes.
 
 etf::term oversized_reason(etf::term const& reason) {
   return etf::make(etf::tup(etf::am("invalid_term"),
@@ -411,9 +412,17 @@ void core::deliver(process& p, etf::term message, connection_id via, etf::atom c
   if (auto* const deputy = p.deputy != 0 && p.is_for_deputy(message) ? find_process(p.deputy) : nullptr)
     return deliver(*deputy, std::move(message), via, speaker, urgent, sent);
   if (p.wants_envelopes) [[unlikely]] {
+    bool const is_large = message.size() > enveloped_bytes_max;
     etf::builder b;
-    b.tuple(3).copy(message);
-    message = (sent.sender.empty() ? b.nil() : b.copy(sent.sender)).boolean(sent.sent_to_name).take();
+    b.tuple(is_large ? 2 : 3);
+    (sent.sender.empty() ? b.nil() : b.copy(sent.sender)).boolean(sent.sent_to_name);
+    if (is_large) {
+      p.wants_envelopes = false;
+      deliver(p, b.take(), via, speaker, urgent, sent);
+      p.wants_envelopes = true;
+    } else {
+      message = b.copy(message).take();
+    }
   }
   auto token = running_ != nullptr ? running_->token : read_trace_token(sent.token);
   if (p.waiting.for_what == waiting::what::message && !p.waiting.message->has_value() &&

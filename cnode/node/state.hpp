@@ -95,7 +95,8 @@ public:
   bool (*is_for_deputy)(etf::view message) = nullptr;
   // These run when it ends: before its variables are destroyed, and before its links and watchers are notified.
   std::vector<std::function<void(self, etf::term const& reason)>> on_exit;
-  // It receives each message as {Message, Sender, SentToName}. Sender is [] where the signal names none.
+  // It receives each message as {Sender, SentToName, Message}. Sender is [] where the signal names none.
+  // A large message is not copied: it follows {Sender, SentToName} as a message of its own.
   bool wants_envelopes = false;
   etf::atom runs_module{}; // The function that it runs for a caller, if any.
   etf::atom runs_function{};

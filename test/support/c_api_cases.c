@@ -70,18 +70,21 @@ static void encode_large(void) {
 }
 
 /* The peer is suspended after the first line, and resumed after the second. */
-static void exit_delivers(void) {
+static void send_until_timeout(int bytes, int timeout) {
+  static char const data[1 << 20];
   int sent = 0, status = 0;
   REQUIRE(remora_connect(node, peer) == 0 && remora_register(node, "c") == 0);
   puts("connected");
   receive();
-  encode_large();
-  while ((status = send_buffer(50)) == 0) ++sent;
+  x.index = 0;
+  ei_x_encode_binary(&x, data, bytes);
+  while ((status = send_buffer(timeout)) == 0) REQUIRE(++sent < (100 << 20) / bytes);
   REQUIRE(status == ERL_TIMEOUT);
   printf("%d\n", sent);
 }
 
 static void send_large(void) {
+  introduce(); /* The next send is queued. */
   encode_large();
   REQUIRE(send_buffer(REMORA_FOREVER) == 0);
 }
@@ -141,6 +144,86 @@ static void taken_name(int connects) {
   REQUIRE(remora_global_register(node, "patient") == ERL_ERROR && strstr(remora_error(), "taken") != NULL);
 }
 
+enum { senders = 4, burst_length = 5000 };
+
+/* Small and large messages, by name and by pid. */
+static void* send_burst(void* thread) {
+  static char const padding[100000];
+  ei_x_buff own;
+  ei_x_new(&own);
+  for (long i = 1; i <= burst_length; ++i) {
+    own.index = 0;
+    ei_x_encode_tuple_header(&own, 3);
+    ei_x_encode_long(&own, *(long*)thread);
+    ei_x_encode_long(&own, i);
+    ei_x_encode_binary(&own, padding, i % 100 == 0 ? sizeof padding : 1);
+    REQUIRE((i % 2 == 0 ? remora_reg_send(node, peer, test, own.buff, own.index)
+                        : remora_send(node, &message.from, own.buff, own.index)) == 0);
+  }
+  ei_x_free(&own);
+  return NULL;
+}
+
+static void in_threads(void* (*run)(void*)) {
+  static long numbers[senders] = {1, 2, 3, 4};
+  pthread_t threads[senders];
+  for (int i = 0; i < senders; ++i) REQUIRE(pthread_create(&threads[i], NULL, run, &numbers[i]) == 0);
+  for (int i = 0; i < senders; ++i) REQUIRE(pthread_join(threads[i], NULL) == 0);
+}
+
+static void bursts_keep_order(void) {
+  introduce();
+  receive();
+  in_threads(send_burst);
+  exit(0);
+}
+
+/* The peer counts what it has got when each call arrives. */
+static void calls_follow_sends(void) {
+  for (long i = 1; i <= 500; ++i) {
+    long count = 0;
+    int index = 0;
+    introduce();
+    REQUIRE(remora_reg_call(node, peer, test, "\x6a", 1, &x, REMORA_FOREVER) == 0);
+    REQUIRE(ei_decode_long(x.buff, &index, &count) == 0 && count == i);
+  }
+}
+
+/* Each thread answers until it gets [], so a lost wake-up leaves one asleep. */
+static void* echo_until_nil(void* unused) {
+  ei_x_buff own;
+  erlang_msg got;
+  ei_x_new(&own);
+  while (remora_receive(node, &got, &own, REMORA_FOREVER) == ERL_MSG && own.buff[1] != ERL_NIL_EXT)
+    REQUIRE(remora_send(node, &got.from, own.buff, own.index) == 0);
+  ei_x_free(&own);
+  return unused;
+}
+
+static void threads_share_messages(void) {
+  introduce();
+  in_threads(echo_until_nil);
+}
+
+static void sends_fail(void) {
+  introduce();
+  introduce();
+  REQUIRE(remora_reg_send(node, peer, test, "\x68\x02\x6a", 3) == ERL_ERROR);
+  REQUIRE(remora_reg_send(node, peer, test, "\x74\0\0\0\x02\x6a\x6a\x6a\x6a", 9) == ERL_ERROR);
+  REQUIRE(strstr(remora_error(), "twice") != NULL);
+  REQUIRE(remora_monitor_node(node, peer, 1) == 0);
+  puts("connected");
+  expect_down(peer);
+  REQUIRE(remora_reg_send(node, peer, test, "\x6a", 1) == ERL_ERROR);
+}
+
+static void send_after_stop(void) {
+  introduce();
+  introduce();
+  remora_stop(node);
+  REQUIRE(send_buffer(REMORA_FOREVER) == ERL_ERROR && strstr(remora_error(), "stopped") != NULL);
+}
+
 static int is_case(char const* name) { return strcmp(test, name) == 0; }
 
 int main(int argc, char** argv) {
@@ -152,7 +235,13 @@ int main(int argc, char** argv) {
   node = remora_start(argv[1], NULL, (char const* const*)argv + 4);
   REQUIRE(node != NULL);
   if (is_case("trailing_bytes")) trailing_bytes();
-  if (is_case("exit_delivers")) exit_delivers();
+  if (is_case("exit_delivers")) send_until_timeout(1 << 20, 50);
+  if (is_case("small_sends_wait")) send_until_timeout(1000, 0);
+  if (is_case("bursts_keep_order")) bursts_keep_order();
+  if (is_case("calls_follow_sends")) calls_follow_sends();
+  if (is_case("threads_share_messages")) threads_share_messages();
+  if (is_case("sends_fail")) sends_fail();
+  if (is_case("send_after_stop")) send_after_stop();
   if (is_case("peer_loss")) peer_loss();
   if (is_case("cancel_and_fork")) cancel_and_fork();
   if (is_case("aliases_and_timeouts")) aliases_and_timeouts();
