@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include <array>
 #include <sys/socket.h>
 
 namespace remora::relink {
@@ -22,7 +23,7 @@ void empty_out(base::buffer& bytes) {
 
 channel::channel(std::shared_ptr<node_access const> access, etf::atom peer, ErlConnect const& about)
     : access_(std::move(access)), core_(access_->node.service.node()), peer_(std::move(peer)), about_(about),
-      socket_(access_->context) {}
+      socket_(access_->context), to_program_({.high_mark = waiting_bytes_max}) {}
 
 int channel::open() {
   int const descriptor = socket_.open();
@@ -101,31 +102,39 @@ void channel::send_frames() {
 
 void channel::deliver(etf::view control, dist::signal const& signal) {
   if (is_closing_) return;
-  append_frame(to_program_, control, signal);
-  write_program();
+  push_frame(to_program_, control, signal);
+  hold(to_program_.busy());
 }
 
 void channel::write_program() {
-  while (socket_.is_open() && !is_writing_ && written_ < to_program_.size()) {
-    auto const rest = to_program_.view().subspan(written_);
-    auto const count = ::send(socket_.number(), rest.data(), rest.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
-    if (count >= 0 || errno != EAGAIN) {
-      written_ +=
-          count >= 0 ? static_cast<std::size_t>(count) : rest.size(); // An error: the program has closed it.
-      continue;
-    }
+  if (socket_.is_open() && !is_writing_ && !write_what_fits()) {
     is_writing_ = true;
     socket_.when(local_socket::event::wait_write, [self = shared_from_this()] {
       self->is_writing_ = false;
       self->access_->enter([&] { self->write_program(); });
     });
   }
-  if (written_ == to_program_.size()) {
-    written_ = 0;
-    empty_out(to_program_);
-    if (!is_up_) socket_.close();
+  if (to_program_.empty() && !is_up_) socket_.close();
+  hold(to_program_.busy());
+}
+
+// Returns false if the socket is full.
+bool channel::write_what_fits() {
+  while (!to_program_.empty()) {
+    std::array<iovec, dist::outbox::parts_max> parts{};
+    msghdr message{};
+    message.msg_iov = parts.data();
+    std::size_t size = 0;
+    for (auto const part : to_program_.gather()) {
+      parts[message.msg_iovlen++] = {const_cast<std::uint8_t*>(part.data()), part.size()};
+      size += part.size();
+    }
+    auto const count = ::sendmsg(socket_.number(), &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (count < 0 && errno == EAGAIN) return false;
+    to_program_.written(count >= 0 ? static_cast<std::size_t>(count)
+                                   : size); // An error: the program has closed it.
   }
-  hold(to_program_.size() > waiting_bytes_max);
+  return true;
 }
 
 void channel::hold(bool held) {

@@ -24,8 +24,9 @@ public:
   bool has_messages() const { return !to_program_.empty(); }
   bool is_closing() { return is_closing_ || (socket_.is_open() && socket_.is_hung_up()); }
 
-  int open(); // Returns the program's descriptor.
-  void deliver(etf::view control, dist::signal const& signal);
+  int open();                                                  // Returns the program's descriptor.
+  void deliver(etf::view control, dist::signal const& signal); // write_program() has to follow.
+  void write_program();
   void take_written(); // Sends all that the program has written, even if the peer is behind.
   void peer_lost();
 
@@ -34,7 +35,7 @@ private:
   void read_program();
   void report_peer();
   void send_frames();
-  void write_program();
+  bool write_what_fits();
   void hold(bool held);
   void disconnect();
 
@@ -45,8 +46,7 @@ private:
   local_socket socket_;
   std::shared_ptr<send_queue> sent_;
   base::buffer from_program_;
-  base::buffer to_program_;
-  std::size_t written_ = 0; // Of to_program_.
+  dist::outbox to_program_;
   bool is_up_ = true;
   bool is_closing_ = false;
   bool is_busy_ = false;

@@ -1,7 +1,6 @@
 #include "relink/frames.hpp"
 
 #include "base/overload.hpp"
-#include "etf/tags.hpp"
 #include "remora.h"
 
 namespace remora::relink {
@@ -51,17 +50,10 @@ std::optional<etf::term> control_for_program(node::core& node, dist::signal cons
       signal.control);
 }
 
-void append_frame(base::buffer& out, etf::view control, dist::signal const& signal) {
+void push_frame(dist::outbox& out, etf::view control, dist::signal const& signal) {
   bool const has_message = std::holds_alternative<dist::send>(signal.control) ||
                            std::holds_alternative<dist::reg_send>(signal.control);
-  out.put(
-      static_cast<std::uint32_t>(2 + control.bytes().size() + (has_message ? 1 + signal.payload.size() : 0)));
-  out.put<std::uint8_t>(ERL_PASS_THROUGH);
-  out.put<std::uint8_t>(etf::tag::version);
-  out.append(control.bytes());
-  if (!has_message) return;
-  out.put<std::uint8_t>(etf::tag::version);
-  out.append(signal.payload->bytes());
+  out.push(0, control.bytes(), has_message ? signal.payload : dist::payload());
 }
 
 } // namespace remora::relink

@@ -8,6 +8,7 @@ namespace remora::relink {
 // Returns nothing for a signal that is the node's, and an empty term for one that a VM would not send to ei.
 std::optional<etf::term> control_for_program(node::core& node, dist::signal const& signal);
 
-void append_frame(base::buffer& out, etf::view control, dist::signal const& signal);
+// The outbox must not have been opened with any flag, because ei reads only pass-through frames.
+void push_frame(dist::outbox& out, etf::view control, dist::signal const& signal);
 
 } // namespace remora::relink

@@ -1,6 +1,7 @@
 #include "relink/local_socket.hpp"
 
 #include <array>
+#include <fcntl.h>
 #include <mutex>
 #include <poll.h>
 #include <set>
@@ -10,6 +11,9 @@
 namespace remora::relink {
 
 namespace {
+
+constexpr int send_buffer_bytes =
+    1 << 20; // Each time that it is full costs a wake-up. The system may grant less.
 
 std::mutex ends_lock;
 
@@ -42,11 +46,21 @@ bool is_broken(int descriptor) {
   return ::send(descriptor, "", 0, MSG_DONTWAIT | MSG_NOSIGNAL) < 0 && errno == EPIPE;
 }
 
+std::optional<base::duration> patience_of(int descriptor, int option) {
+  if ((::fcntl(descriptor, F_GETFL) & O_NONBLOCK) != 0) return base::duration::zero();
+  timeval limit{};
+  ::socklen_t size = sizeof limit;
+  ::getsockopt(descriptor, SOL_SOCKET, option, &limit, &size);
+  if (limit.tv_sec == 0 && limit.tv_usec == 0) return std::nullopt;
+  return std::chrono::seconds(limit.tv_sec) + std::chrono::microseconds(limit.tv_usec);
+}
+
 int local_socket::open() {
   auto& ends = open_ends();
   std::lock_guard const hold(ends_lock);
   std::array<int, 2> pair{};
   checked(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair.data()));
+  ::setsockopt(pair[1], SOL_SOCKET, SO_SNDBUF, &send_buffer_bytes, sizeof send_buffer_bytes);
   end_.assign(pair[1]);
   ends.insert(pair[1]);
   opening_ = std::make_shared<bool>();

@@ -1,17 +1,21 @@
 // The node's end of a pair of local sockets. The program has the other end, and may poll and close it as it likes.
 #pragma once
 
+#include "base/time.hpp"
 #include "io/asio.hpp"
 
 #include <boost/asio/posix/stream_descriptor.hpp>
 
 #include <functional>
+#include <optional>
 
 namespace remora::relink {
 
 int checked(int result);          // Throws errno as std::system_error if the result is negative.
 ::ino_t inode_of(int descriptor); // It identifies a socket, and is 0 for anything else.
 bool is_broken(int descriptor);   // A write would raise SIGPIPE.
+// How long a call may block. The option is SO_SNDTIMEO or SO_RCVTIMEO.
+std::optional<base::duration> patience_of(int descriptor, int option);
 
 class local_socket {
 public:

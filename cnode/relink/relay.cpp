@@ -32,6 +32,10 @@ relay::relay(cli::settings const& settings)
     if (auto const* const up = std::get_if<node::peer_up>(&e)) peer_up(up->node, up->dialled_as);
     if (auto const* const down = std::get_if<node::peer_down>(&e)) peer_down(down->node);
   });
+  writing_.start(parts_.core, [this] {
+    for (auto const& one : unwritten_) one->write_program();
+    unwritten_.clear();
+  });
   node_->before_flush = [this] {
     for (auto const& [peer, one] : connected_) one->take_written();
   };
@@ -42,7 +46,12 @@ bool relay::is_idle() const { return !listener_.is_open() && access_.use_count()
 
 bool relay::divert(etf::atom const& peer, dist::signal const& signal) {
   auto const control = control_for_program(parts_.core, signal);
-  if (control && !control->empty()) connected_.at(peer)->deliver(*control, signal);
+  if (control && !control->empty()) {
+    auto const& to = connected_.at(peer);
+    to->deliver(*control, signal);
+    if (unwritten_.empty() || unwritten_.back() != to) unwritten_.push_back(to);
+    writing_.request();
+  }
   return control && !std::holds_alternative<dist::unlink_id>(signal.control); // The node acknowledges that.
 }
 

@@ -7,6 +7,7 @@
 
 #include <deque>
 #include <map>
+#include <vector>
 
 namespace remora::relink {
 
@@ -47,6 +48,8 @@ private:
   std::map<etf::atom, channel_ptr> connected_;
   std::map<etf::atom, etf::atom> addresses_; // HOST:PORT of the connected peers that were dialled so.
   std::deque<channel_ptr> unaccepted_;
+  std::vector<channel_ptr> unwritten_; // They have got messages in this step.
+  c_api::step_end writing_;
   std::set<etf::atom> dialled_; // accept() must not take these from connect().
   local_socket listener_;
   int program_listener_ = -1;

@@ -1,6 +1,7 @@
 #include "relink/send_queue.hpp"
 
-#include "c_api/call.hpp"
+#include "c_api/own_pid.hpp"
+#include "c_api/waiting.hpp"
 #include "io/clock.hpp"
 #include "relink/local_socket.hpp"
 
@@ -16,7 +17,8 @@ namespace remora::relink {
 
 namespace {
 
-constexpr int recheck_ms = 5; // No event tells a waiting sender that the peer has fallen behind.
+constexpr int recheck_ms = 5;              // No event tells a waiting sender that the peer has fallen behind.
+constexpr int first_read_bytes = 16 << 10; // Only a read that fills them asks how much else waits.
 
 std::mutex queues_lock;
 
@@ -28,16 +30,6 @@ auto& queues() {
     return new std::map<::ino_t, std::weak_ptr<send_queue>>;
   }();
   return *all;
-}
-
-// How long a write to this descriptor may block.
-std::optional<base::duration> patience_of(int descriptor) {
-  if ((::fcntl(descriptor, F_GETFL) & O_NONBLOCK) != 0) return base::duration::zero();
-  timeval limit{};
-  ::socklen_t size = sizeof limit;
-  ::getsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, &size);
-  if (limit.tv_sec == 0 && limit.tv_usec == 0) return std::nullopt;
-  return std::chrono::seconds(limit.tv_sec) + std::chrono::microseconds(limit.tv_usec);
 }
 
 } // namespace
@@ -67,7 +59,7 @@ public:
   int advance() {
     c_api::cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
     if (!has_turn_ && !take_turn()) return EAGAIN;
-    int const error = ::getpid() == queue_.node_process_ ? write_or_keep() : write();
+    int const error = c_api::own_pid() == queue_.node_process_ ? write_or_keep() : write();
     if (!is_partial_) end_turn();
     return error;
   }
@@ -153,7 +145,7 @@ std::shared_ptr<send_queue> send_queue::find(int descriptor) {
 }
 
 send_queue::send_queue(::ino_t inode, std::size_t overflow_bytes_max)
-    : inode_(inode), overflow_bytes_max_(overflow_bytes_max), node_process_(::getpid()) {
+    : inode_(inode), overflow_bytes_max_(overflow_bytes_max), node_process_(c_api::own_pid()) {
   void* const memory =
       ::mmap(nullptr, sizeof(shared_state), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) throw std::bad_alloc();
@@ -179,7 +171,7 @@ int send_queue::send(int descriptor, std::span<iovec const> frame, std::optional
     std::uint64_t const bytes = shared_->bytes_written;
     bool const has_progressed = std::exchange(bytes_seen, bytes) != bytes;
     if (!stalled_since || !was_behind || has_progressed) stalled_since = io::now();
-    auto const limit = timeout || sending.is_partial() ? timeout : patience_of(descriptor);
+    auto const limit = timeout || sending.is_partial() ? timeout : patience_of(descriptor, SO_SNDTIMEO);
     if (was_behind && limit && io::now() - *stalled_since >= *limit) return timeout ? ETIMEDOUT : EAGAIN;
     pollfd wanted{.fd = descriptor, .events = POLLOUT, .revents = 0};
     ::poll(&wanted, 1, recheck_ms);
@@ -189,12 +181,16 @@ int send_queue::send(int descriptor, std::span<iovec const> frame, std::optional
 
 bool send_queue::take(int node_end, base::buffer& into) {
   std::lock_guard const hold(overflow_lock_);
-  int waiting = 0;
-  ::ioctl(node_end, FIONREAD, &waiting);
-  auto const size = static_cast<std::size_t>(std::max(waiting, 1));
-  auto const count = ::recv(node_end, into.room(size), size, MSG_DONTWAIT);
+  auto const receive = [&](std::size_t size) {
+    auto const count = ::recv(node_end, into.room(size), size, MSG_DONTWAIT);
+    if (count > 0) into.commit(static_cast<std::size_t>(count));
+    return count;
+  };
+  auto const count = receive(first_read_bytes);
   if (count <= 0) return count < 0 && errno == EAGAIN;
-  into.commit(static_cast<std::size_t>(count));
+  int waiting = 0;
+  if (count == first_read_bytes && ::ioctl(node_end, FIONREAD, &waiting) == 0 && waiting > 0)
+    receive(static_cast<std::size_t>(waiting));
   if (!overflow_.empty()) into.append(std::exchange(overflow_, {}).view());
   return true;
 }

@@ -5,6 +5,7 @@
 #include "relink/send_queue.hpp"
 
 #include <fcntl.h>
+#include <sys/socket.h>
 
 namespace remora::relink {
 
@@ -33,6 +34,14 @@ int as_errno(Call call) {
   return error;
 }
 
+// It behaves as read() does. But a thread that sleeps in read() also wakes whenever the node takes what it has sent.
+ssize_t read_after_poll(int descriptor, std::span<std::uint8_t> into) {
+  auto const count = ::recv(descriptor, into.data(), into.size(), MSG_DONTWAIT);
+  if (count >= 0 || (errno != EAGAIN && errno != ENOTSOCK)) return count;
+  if (!patience_of(descriptor, SO_RCVTIMEO)) c_api::await_readable(descriptor, std::nullopt);
+  return ::read(descriptor, into.data(), into.size());
+}
+
 // The node has all of a frame before it writes the first byte, so only that byte is subject to the timeout and the mode.
 // Returns less than was asked for at the end of the stream.
 std::size_t read_part(int descriptor, std::span<std::uint8_t> into, bool begins_frame, unsigned ms) {
@@ -40,7 +49,9 @@ std::size_t read_part(int descriptor, std::span<std::uint8_t> into, bool begins_
   if (has_timeout) c_api::await_readable(descriptor, c_api::deadline_after(ms));
   std::size_t done = 0;
   while (done < into.size()) {
-    auto const count = ::read(descriptor, into.data() + done, into.size() - done);
+    auto const rest = into.subspan(done);
+    auto const count =
+        begins_frame ? read_after_poll(descriptor, rest) : ::read(descriptor, rest.data(), rest.size());
     if (count == 0) break;
     if (count > 0)
       done += static_cast<std::size_t>(count);

@@ -9,7 +9,8 @@
 
 cases() ->
     [trailing_bytes, exit_delivers, exit_handler_sends, peer_loss, cancel_and_fork, aliases_and_timeouts, taken_name, full_inbox,
-     any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options,
+     small_sends_wait, bursts_keep_order, calls_follow_sends, threads_share_messages, sends_fail, send_after_stop,
+     memory_is_returned, any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options,
      ei_connects_to_ports, relinked_port_needs_a_certificate, relinked_frames_stay_whole,
      relinked_sends_give_up, ei_registers_globally].
 
@@ -18,10 +19,15 @@ peers() -> [shim_ct:peer_opts(?MODULE)].
 trailing_bytes(Config) -> c_case(Config, trailing_bytes, fun() -> ?assertEqual([], next()) end).
 
 %% The VM stays suspended for longer than a node takes to shut down.
-exit_delivers(Config) ->
+exit_delivers(Config) -> fill_suspended_vm(Config, exit_delivers, []).
+
+%% Queued sends must not overflow a small outbox.
+small_sends_wait(Config) -> fill_suspended_vm(Config, small_sends_wait, ["--outbox-bytes-max", "1200000"]).
+
+fill_suspended_vm(Config, Case, Options) ->
     with_vm(Config, #{}, fun(Vm) ->
-        Counter = serve(Vm, exit_delivers, fun() -> receive {sent, N} -> [<<_/binary>> = next() || _ <- lists:seq(1, N)] end end),
-        Program = #{node := Node} = start_case(Config, Vm, exit_delivers, ["--hidden"]),
+        Counter = serve(Vm, Case, fun() -> receive {sent, N} -> [<<_/binary>> = next() || _ <- lists:seq(1, N)] end end),
+        Program = #{node := Node} = start_case(Config, Vm, Case, ["--hidden" | Options]),
         {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
         remora_ct:freeze(Vm),
         rcall(peer(1, Config), erlang, send, [{c, Node}, go]),
@@ -32,7 +38,58 @@ exit_delivers(Config) ->
         finish(Vm, Counter, Program)
     end).
 
-exit_handler_sends(Config) -> c_case(Config, exit_handler_sends, fun() -> ?assertEqual(1 bsl 20, byte_size(next())) end).
+exit_handler_sends(Config) ->
+    c_case(Config, exit_handler_sends, fun() -> ?assert(is_pid(next())), ?assertEqual(1 bsl 20, byte_size(next())) end).
+
+%% The program calls exit() right after its last send.
+bursts_keep_order(Config) ->
+    c_case(Config, bursts_keep_order, fun() ->
+        next() ! go,
+        Got = [{Thread, N} || _ <- lists:seq(1, 4 * 5_000), {Thread, N, _} <- [next()]],
+        [?assert(lists:seq(1, 5_000) =:= proplists:get_all_values(Thread, Got)) || Thread <- [1, 2, 3, 4]]
+    end).
+
+calls_follow_sends(Config) ->
+    c_case(Config, calls_follow_sends, fun() ->
+        [begin ?assert(is_pid(next())), {'$gen_call', From, []} = next(), gen_server:reply(From, N) end || N <- lists:seq(1, 500)]
+    end).
+
+%% Messages above 4 KiB travel apart from their sender's pid.
+threads_share_messages(Config) ->
+    c_case(Config, threads_share_messages, fun() ->
+        Pid = next(),
+        Echo = fun(Messages) ->
+            [Pid ! One || One <- Messages],
+            ?assert(lists:sort(Messages) =:= lists:sort([next() || _ <- Messages]))
+        end,
+        [Echo([{N, binary:copy(<<N>>, Size)} || N <- lists:seq(1, Count)])
+         || Size <- [1, 4_090, 70_000], Count <- lists:seq(1, 30) ++ [200]],
+        Echo(lists:seq(1, 10_000)),
+        [Pid ! [] || _ <- [1, 2, 3, 4]]
+    end).
+
+sends_fail(Config) ->
+    Program = with_vm(Config, #{}, fun(Vm) ->
+        Started = start_case(Config, Vm, sends_fail, ["--hidden"]),
+        {line, <<"connected">>} = remora_ct:await_line(Started, ?WAIT),
+        Started
+    end),
+    succeeds(Program).
+
+send_after_stop(Config) -> c_case(Config, send_after_stop, fun() -> ?assertEqual(next(), next()) end).
+
+%% The program itself keeps one buffer of the largest message.
+memory_is_returned(Config) ->
+    Vm = peer(1, Config),
+    Program = #{node := Node} = start_double(Config, ""),
+    connect(Vm, Program),
+    Idle = resident_kb(Program),
+    run(Vm, fun() ->
+        [{double, Node} ! <<0:Size/unit:8>> || _ <- lists:seq(1, 10), Size <- [100_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000]],
+        4 = gen_server:call({double, Node}, 2, ?WAIT)
+    end),
+    wait_until(fun() -> resident_kb(Program) < Idle + 5_000 + 3_000 end, ?WAIT),
+    remora_ct:stop(Program).
 
 peer_loss(Config) ->
     c_case(Config, peer_loss, fun() ->
@@ -244,6 +301,11 @@ succeeds(Program) ->
 fails(Program, Words) ->
     ?assertEqual(1, remora_ct:await_exit(Program, ?WAIT)),
     ?assertNotEqual(nomatch, string:find(remora_ct:log_lines(Program), Words)).
+
+resident_kb(#{os_pid := Pid}) ->
+    {ok, Status} = file:read_file(lists:concat(["/proc/", Pid, "/status"])),
+    {match, [Kb]} = re:run(Status, "RssAnon:\\s+(\\d+)", [{capture, all_but_first, binary}]),
+    binary_to_integer(Kb).
 
 wakeups(#{os_pid := Pid}) ->
     Threads = [_, _ | _] = filelib:wildcard(lists:concat(["/proc/", Pid, "/task/*/status"])),
