@@ -306,7 +306,8 @@ etf::term inbound::canonical(partial& done) {
   auto const received = done.payload.view().subspan(fragment_headroom);
   base::buffer beginning;
   std::size_t const rest = reader_.copy_beginning(received, done.atoms, beginning);
-  if (beginning.size() > rest + fragment_headroom) {
+  bool const is_rest_smaller = received.size() - rest < beginning.size();
+  if (is_rest_smaller || beginning.size() > rest + fragment_headroom) {
     beginning.append(received.subspan(rest));
     return etf::term(std::move(beginning));
   }
