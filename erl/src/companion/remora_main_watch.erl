@@ -1,5 +1,6 @@
-%%% @doc Stops the VM with an error when its top supervisor gives up and nothing handles that, as OTP
-%%% does for a permanent application. Gleam's `main' ends with the supervisor, but the VM would run on.
+%%% @doc Stops the VM with an error when its top supervisor gives up and nothing handles that, as
+%%% OTP does for a permanent application. Gleam's `main' ends with the supervisor, but the VM would
+%%% run on.
 %%%
 %%% A supervisor that gives up has the same exit reason as one that was told to stop. Only the first
 %%% exits while it handles a message, which a debug function shows.
@@ -92,7 +93,8 @@ activity(_Handled) -> idle.
 -spec has_significant_child(pid()) -> boolean().
 has_significant_child(Top) ->
     try
-        Specs = [supervisor:get_childspec(Top, Id) || {Id, _, _, _} <- supervisor:which_children(Top)],
+        Children = supervisor:which_children(Top),
+        Specs = [supervisor:get_childspec(Top, Id) || {Id, _, _, _} <- Children],
         [] =/= [Spec || {ok, #{significant := true} = Spec} <- Specs]
     catch
         exit:_ -> false

@@ -45,7 +45,8 @@ start_link(Given) ->
         {[], false} -> {error, {shutdown, {native, not_distributed}}};
         {[], true} ->
             #{name := Name} = Options,
-            remora_native_child:start_link(Options#{name := to_binary(Name), node => ?MODULE:node(Name)})
+            Node = ?MODULE:node(Name),
+            remora_native_child:start_link(Options#{name := to_binary(Name), node => Node})
     end.
 
 to_binary(Name) when is_atom(Name) -> atom_to_binary(Name);
@@ -71,7 +72,9 @@ is_text(Term) ->
 %% killed if it has not exited after 2 s. If the new one fails to start, the child keeps trying.
 %% {@link remora_error:format/1} explains an error.
 -spec restart(service()) -> ok | {error, {native, not_supervised | start_error()}}.
-restart(Service) -> remora_native_child:restart(remora_native_services:child(remora_native_services:find(Service))).
+restart(Service) ->
+    Node = remora_native_services:find(Service),
+    remora_native_child:restart(remora_native_services:child(Node)).
 
 %% @doc The service `store' of the VM `app@host' is the node `app_store@host'.
 -spec node(service()) -> node().
@@ -86,7 +89,8 @@ call(Service, Module, Function, Arguments) -> call(Service, Module, Function, Ar
 %% After the error `{erpc, not_delivered}' the function has not run, so a retry is safe. After `{erpc, noconnection}' and
 %% `{erpc, timeout}' it may have run, and remora never repeats it.
 -spec call(service(), module(), atom(), [term()], timeout()) -> term().
-call(Service, Module, Function, Arguments, Timeout) -> remora_native_call:call(Service, Module, Function, Arguments, Timeout).
+call(Service, Module, Function, Arguments, Timeout) ->
+    remora_native_call:call(Service, Module, Function, Arguments, Timeout).
 
 %% @doc OTP calls this to show which argument of a native function was wrong (EEP 54). Erlang's shell shows only `reason'
 %% for a stack frame without arguments.

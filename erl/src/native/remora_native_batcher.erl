@@ -1,11 +1,14 @@
-%%% @doc Sends the small calls of a native service in batches, because a VM spends more on a socket write than on a call.
+%%% @doc Sends the small calls of a native service in batches, because a VM spends more on a socket
+%%% write than on a call.
 %%%
-%%% The calls that arrive while a batch is in flight form the next one. The service answers a batch once,
-%%% and sends the replies of slower calls directly to their callers, so this process keeps nothing about those.
-%%% A large call is sent by its caller, which saves a copy. cnode/otp/batched_calls.hpp has the protocol.
+%%% The calls that arrive while a batch is in flight form the next one. The service answers a batch
+%%% once, and sends the replies of slower calls directly to their callers, so this process keeps
+%%% nothing about those. A large call is sent by its caller, which saves a copy.
+%%% cnode/otp/batched_calls.hpp has the protocol.
 %%%
-%%% A full connection suspends neither this process nor a caller. The process lives as long as its connection, and then returns
-%%% the calls that it has not sent. Without it, calls use `erpc' (remora_native_call).
+%%% A full connection suspends neither this process nor a caller. The process lives as long as its
+%%% connection, and then returns the calls that it has not sent. Without it, calls use `erpc'
+%%% (remora_native_call).
 %%% @private
 -module(remora_native_batcher).
 
@@ -13,18 +16,23 @@
 -export([init/2]).
 
 -define(BATCHED_BYTES_MAX, 32_768).
--define(WEIGHT_BYTES, 512).   % A call weighs one, and one more for so many bytes. The next three are weights.
+%% A call weighs one, and one more for so many bytes. The next three are weights.
+-define(WEIGHT_BYTES, 512).
 -define(WAITING_MAX, 2_048).
--define(SECOND_BATCH_MIN, 8). % So much leaves before the answer, to keep the service busy meanwhile.
--define(FULL_BATCH, 120).     % More would be sent in fragments, which the service has to copy together.
+-define(SECOND_BATCH_MIN, 8). % So much leaves before the answer, to keep the service busy.
+-define(FULL_BATCH, 120).     % More would be sent in fragments, which the service has to join.
 -define(IN_FLIGHT_MAX, 16).   % So many full batches leave before an answer.
 -define(UNMONITORED_MS, 10).
 -define(FULL_RETRY_MS, 2).
 
--type outcome() :: {ok, term()} | {unbatched | unsent, Bytes :: non_neg_integer(), TimeLeft :: timeout()}.
--type reply() :: {ok, term()} | {exited, term()} | {erpc, noconnection | timeout} | unbatched | unsent.
--type group() :: {module(), atom(), GroupLeader :: pid(), [{Alias :: reference(), Caller :: pid(), [term()]}]}.
--type request() :: {Alias :: reference(), module(), atom(), [term()], Caller :: pid(), GroupLeader :: pid(), Weight :: pos_integer()}.
+-type outcome() :: {ok, term()}
+                 | {unbatched | unsent, Bytes :: non_neg_integer(), TimeLeft :: timeout()}.
+-type reply() :: {ok, term()} | {exited, term()} | {erpc, noconnection | timeout}
+               | unbatched | unsent.
+-type group() :: {module(), atom(), GroupLeader :: pid(),
+                  [{Alias :: reference(), Caller :: pid(), [term()]}]}.
+-type request() :: {Alias :: reference(), module(), atom(), [term()], Caller :: pid(),
+                    GroupLeader :: pid(), Weight :: pos_integer()}.
 
 -record(state, {
     server :: pid(),
@@ -34,22 +42,25 @@
     cancels = [] :: [Alias :: reference()] % These wait for room in the connection.
 }).
 
-%% @doc Returns a monitor. The caller gets `batching' when calls find the process, which exits with `{shutdown, unbatched}' if
-%% the service takes no batches. When the caller exits, the process sends no more calls.
+%% @doc Returns a monitor. The caller gets `batching' when calls find the process, which exits with
+%% `{shutdown, unbatched}' if the service takes no batches. When the caller exits, the process sends
+%% no more calls.
 -spec start(node()) -> reference().
 start(Node) ->
-    {_, Monitor} = proc_lib:spawn_opt(?MODULE, init, [self(), Node], [monitor, {min_heap_size, 16_000}]),
+    Options = [monitor, {min_heap_size, 16_000}],
+    {_, Monitor} = proc_lib:spawn_opt(?MODULE, init, [self(), Node], Options),
     Monitor.
 
-%% @doc Raises what `erpc:call/5' would. The function has not run after `unbatched', which asks for `erpc', or after `unsent',
-%% which means that the connection has ended.
+%% @doc Raises what `erpc:call/5' would. The function has not run after `unbatched', which asks for
+%% `erpc', or after `unsent', which means that the connection has ended.
 -spec call(node() | undefined, module(), atom(), [term()], timeout()) -> outcome().
 call(Node, Module, Function, Arguments, Timeout) ->
     Bytes = erlang:external_size(Arguments),
     case Timeout =/= 0 andalso whereis(Node) of
         Batcher when is_pid(Batcher) ->
             Alias = alias([reply]),
-            Request = {Alias, Module, Function, Arguments, self(), group_leader(), Bytes div ?WEIGHT_BYTES + 1},
+            Weight = Bytes div ?WEIGHT_BYTES + 1,
+            Request = {Alias, Module, Function, Arguments, self(), group_leader(), Weight},
             case submit(Node, Batcher, Request, Bytes) of
                 true -> await(Batcher, Alias, Bytes, Timeout);
                 false ->
@@ -65,8 +76,10 @@ submit(_Node, Batcher, Request, Bytes) when Bytes =< ?BATCHED_BYTES_MAX ->
     true;
 submit(Node, Batcher, {Alias, Module, Function, Arguments, Caller, Leader, _}, Bytes) ->
     try ets:lookup(Node, Batcher) of
-        [{_, Server, BytesMax}] when Bytes =< BytesMax -> send(Server, {Module, Function, Leader, {Alias, Caller, Arguments}}) =:= ok;
-        _ -> false
+        [{_, Server, BytesMax}] when Bytes =< BytesMax ->
+            send(Server, {Module, Function, Leader, {Alias, Caller, Arguments}}) =:= ok;
+        _ ->
+            false
     catch
         error:badarg -> false
     end.
@@ -78,8 +91,10 @@ await(Batcher, Alias, Bytes, Timeout) ->
     receive
         {Alias, Reply} -> outcome(Reply, Bytes, Timeout)
     after Unmonitored ->
-        Deadline = remora_time:deadline(case Timeout of infinity -> infinity; _ -> Timeout - Unmonitored end),
-        Monitor = monitor(process, Batcher, [{tag, Alias}]), % With one tag, the receive skips older messages.
+        Left = case Timeout of infinity -> infinity; _ -> Timeout - Unmonitored end,
+        Deadline = remora_time:deadline(Left),
+        %% With one tag, the receive skips older messages.
+        Monitor = monitor(process, Batcher, [{tag, Alias}]),
         Reply = receive
                     {Alias, Late} -> Late;
                     {Alias, Monitor, _, _, _} -> give_up(Batcher, Alias, noconnection)
@@ -116,7 +131,8 @@ init(Owner, Node) ->
         {Server, BytesMax} ->
             _ = monitor(process, Server),
             _ = is_process_alive(Owner) andalso whereis(Node) =:= undefined orelse exit(shutdown),
-            true = ets:insert(ets:new(Node, [named_table, {read_concurrency, true}]), {self(), Server, BytesMax}),
+            Table = ets:new(Node, [named_table, {read_concurrency, true}]),
+            true = ets:insert(Table, {self(), Server, BytesMax}),
             true = register(Node, self()),
             Owner ! batching,
             loop(#state{server = Server}, [], 0)
@@ -135,7 +151,8 @@ single_bytes_max(Node) ->
 -spec loop(#state{}, Waiting :: [request()], Weight :: non_neg_integer()) -> no_return().
 loop(#state{sent = Sent, is_full = IsFull} = State, Waiting, Weight) ->
     receive
-        {_, _, _, _, _, _, More} = Request when Weight + More > ?FULL_BATCH, length(Sent) < ?IN_FLIGHT_MAX, not IsFull ->
+        {_, _, _, _, _, _, More} = Request
+          when Weight + More > ?FULL_BATCH, length(Sent) < ?IN_FLIGHT_MAX, not IsFull ->
             {Next, Unsent, Left} = send_batch(State, Waiting, Weight),
             admit(Request, Next, Unsent, Left);
         {_, _, _, _, _, _, _} = Request ->
@@ -150,7 +167,9 @@ loop(#state{sent = Sent, is_full = IsFull} = State, Waiting, Weight) ->
         {cancel, Alias} ->
             case lists:keytake(Alias, 1, Waiting) of
                 {value, {_, _, _, _, _, _, Less}, Others} -> loop(State, Others, Weight - Less);
-                false -> loop(send_cancels(State#state{cancels = [Alias | State#state.cancels]}), Waiting, Weight)
+                false ->
+                    Cancels = [Alias | State#state.cancels],
+                    loop(send_cancels(State#state{cancels = Cancels}), Waiting, Weight)
             end;
         {owner_down, _, _, _, _} ->
             loop(close(State, Waiting), [], 0); % The program may still answer before it exits.
@@ -160,12 +179,14 @@ loop(#state{sent = Sent, is_full = IsFull} = State, Waiting, Weight) ->
             exit(shutdown);
         _ -> loop(State, Waiting, Weight)
     after time_to_send(State, Weight) ->
-        {Next, Unsent, Left} = send_batch(send_cancels(State#state{is_full = false}), Waiting, Weight),
+        Retried = send_cancels(State#state{is_full = false}),
+        {Next, Unsent, Left} = send_batch(Retried, Waiting, Weight),
         loop(Next, Unsent, Left)
     end.
 
 -spec admit(request(), #state{}, [request()], non_neg_integer()) -> no_return().
-admit({_, _, _, _, _, _, More} = Request, #state{is_open = true} = State, Waiting, Weight) when Weight + More =< ?WAITING_MAX ->
+admit({_, _, _, _, _, _, More} = Request, #state{is_open = true} = State, Waiting, Weight)
+  when Weight + More =< ?WAITING_MAX ->
     loop(State, [Request | Waiting], Weight + More);
 admit({Alias, _, _, _, _, _, _}, #state{is_open = IsOpen} = State, Waiting, Weight) ->
     Alias ! {Alias, case IsOpen of true -> unbatched; false -> unsent end},
@@ -178,8 +199,10 @@ time_to_send(#state{sent = [_]}, Weight) when Weight >= ?SECOND_BATCH_MIN -> 0;
 time_to_send(_, _) -> infinity.
 
 %% Also returns the calls that still wait, and their weight.
--spec send_batch(#state{}, [request()], non_neg_integer()) -> {#state{}, [request()], non_neg_integer()}.
-send_batch(#state{sent = Sent} = State, Waiting, Weight) when Waiting =:= []; length(Sent) >= ?IN_FLIGHT_MAX ->
+-spec send_batch(#state{}, [request()], non_neg_integer()) ->
+    {#state{}, [request()], non_neg_integer()}.
+send_batch(#state{sent = Sent} = State, Waiting, Weight)
+  when Waiting =:= []; length(Sent) >= ?IN_FLIGHT_MAX ->
     {State, Waiting, Weight};
 send_batch(#state{server = Server, sent = Sent} = State, Waiting, Weight) ->
     {Groups, Aliases} = group(Waiting, [], []),
@@ -201,10 +224,13 @@ send(Server, Message) -> erlang:send(Server, Message, [noconnect, nosuspend]).
 
 -spec group([request()], [group()], [reference()]) -> {[group()], [reference()]}.
 group([], Groups, Aliases) -> {Groups, Aliases};
-group([{Alias, Module, Function, Arguments, Caller, Leader, _} | Older], [{Module, Function, Leader, Calls} | Groups], Aliases) ->
-    group(Older, [{Module, Function, Leader, [{Alias, Caller, Arguments} | Calls]} | Groups], [Alias | Aliases]);
+group([{Alias, Module, Function, Arguments, Caller, Leader, _} | Older],
+      [{Module, Function, Leader, Calls} | Groups], Aliases) ->
+    Group = {Module, Function, Leader, [{Alias, Caller, Arguments} | Calls]},
+    group(Older, [Group | Groups], [Alias | Aliases]);
 group([{Alias, Module, Function, Arguments, Caller, Leader, _} | Older], Groups, Aliases) ->
-    group(Older, [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups], [Alias | Aliases]).
+    Group = {Module, Function, Leader, [{Alias, Caller, Arguments}]},
+    group(Older, [Group | Groups], [Alias | Aliases]).
 
 -spec reply([reference()], [reply() | later]) -> ok.
 reply([], []) -> ok;

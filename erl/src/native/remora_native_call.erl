@@ -1,4 +1,5 @@
-%%% @doc One call of a native service. It is tried again only while it is certain that it has not been sent.
+%%% @doc One call of a native service. It is tried again only while it is certain that it has not
+%%% been sent.
 %%% @private
 -module(remora_native_call).
 
@@ -6,16 +7,17 @@
 
 -define(LARGE_BYTES, 4096). % remora_proxy sends a smaller call even if the connection is full.
 -define(UNREACHABLE_PAUSE_MS, 10).
+-define(IS_TIMEOUT(T), (T =:= infinity orelse (is_integer(T) andalso T >= 0 andalso T < 1 bsl 32))).
 
 -type call() :: remora_proxy:call().
 
 -spec call(remora_native:service(), module(), atom(), [term()], timeout()) -> term().
 call(Service, Module, Function, Arguments, Timeout)
-  when is_atom(Module), is_atom(Function), length(Arguments) >= 0,
-       Timeout =:= infinity orelse is_integer(Timeout) andalso Timeout >= 0 andalso Timeout =< 16#FFFFFFFF ->
+  when is_atom(Module), is_atom(Function), length(Arguments) >= 0, ?IS_TIMEOUT(Timeout) ->
     attempt(Service, {Module, Function, Arguments}, Timeout);
 call(Service, Module, Function, Arguments, Timeout) -> % erpc has the error for these.
-    remora_proxy:call(remora_native_services:node_name(Service), Module, Function, Arguments, Timeout).
+    Node = remora_native_services:node_name(Service),
+    remora_proxy:call(Node, Module, Function, Arguments, Timeout).
 
 -spec attempt(remora_native:service(), call(), timeout()) -> term().
 attempt(Service, {Module, Function, Arguments} = Call, Timeout) ->
@@ -31,7 +33,7 @@ attempt(Service, {Module, Function, Arguments} = Call, Timeout) ->
                     await_exit(Gate, Deadline),
                     retry(Service, Call, Deadline);
                 stopping -> not_delivered();
-                unsupervised -> call_unsupervised(remora_native_services:node_name(Service), Call, Deadline)
+                unsupervised -> call_unsupervised(Service, Call, Deadline)
             end
     end.
 
@@ -41,7 +43,8 @@ retry(Service, Call, Deadline) ->
         Left -> attempt(Service, Call, Left)
     end.
 
-%% A large call waits for a full connection behind a probe, so that it is still unsent if the program is replaced meanwhile.
+%% A large call waits for a full connection behind a probe, so that it is still unsent if the
+%% program is replaced meanwhile.
 call_running(Node, Call, Bytes, Deadline) ->
     case is_connected(Node) of
         true when Bytes =< ?LARGE_BYTES -> send(Node, Call, Deadline);
@@ -51,12 +54,17 @@ call_running(Node, Call, Bytes, Deadline) ->
                 timeout -> error({erpc, timeout});
                 noconnection -> retry(Node, Call, Deadline)
             end;
-        false -> % Either only the connection is lost, or the child has not yet heard of the program's exit.
-            _ = probe(Node, Deadline) =:= ok orelse timer:sleep(min(?UNREACHABLE_PAUSE_MS, remora_time:left(Deadline))),
+        false ->
+            %% Either only the connection is lost, or the child has not yet heard of the exit.
+            case probe(Node, Deadline) of
+                ok -> ok;
+                _ -> timer:sleep(min(?UNREACHABLE_PAUSE_MS, remora_time:left(Deadline)))
+            end,
             retry(Node, Call, Deadline)
     end.
 
-call_unsupervised(Node, Call, Deadline) ->
+call_unsupervised(Service, Call, Deadline) ->
+    Node = remora_native_services:node_name(Service),
     case is_connected(Node) orelse probe(Node, Deadline) =:= ok of
         true -> send(Node, Call, Deadline);
         false -> not_delivered()

@@ -1,12 +1,13 @@
-%%% @doc The supervised child of a native service. It restarts the program with backoff, so that only a failed first start
-%%% reaches the supervisor.
+%%% @doc The supervised child of a native service. It restarts the program with backoff, so that
+%%% only a failed first start reaches the supervisor.
 %%%
 %%% One worker at a time does whatever takes time, so the child always answers its supervisor:
 %%%
 %%%   starting --ready--> running --exit or restart/1--> clearing --> starting
 %%%       `-------------------failure or restart/1-------------^
 %%%
-%%% While `starting' and `running', the worker is a remora_native_port. While `clearing', it ends the old program and waits.
+%%% While `starting' and `running', the worker is a remora_native_port. While `clearing', it ends
+%%% the old program and waits.
 %%% @private
 -module(remora_native_child).
 -behaviour(gen_server).
@@ -18,7 +19,8 @@
 -define(REPLACE_MS, 2_000). % so long for restart/1, which a call with the default timeout outlasts,
 -define(UNREADY_MS, 500).   % and so long if it has not served yet.
 -define(DISCONNECT_MS, 1_000).
--define(NAME_FREE_MS, 6_000). % The service of a VM that was killed exits within 5 s (cnode/cli/service.cpp).
+%% The service of a VM that was killed exits within 5 s (cnode/cli/service.cpp).
+-define(NAME_FREE_MS, 6_000).
 -define(NAME_POLL_MS, 20).
 
 -record(state, {
@@ -26,29 +28,36 @@
     phase = clearing :: starting | running | clearing,
     worker = none :: pid() | none,
     process = none :: remora_process:process(),
-    kill_at = infinity :: remora_time:deadline(), % While `clearing', the old program is killed then.
-    gate = none :: pid() | none,                  % Calls wait for its exit, so the child keeps nothing about them.
+    %% While `clearing', the old program is killed then.
+    kill_at = infinity :: remora_time:deadline(),
+    %% Calls wait for its exit, so the child keeps nothing about them.
+    gate = none :: pid() | none,
     restarters = [] :: [gen_server:from()],
     crashes :: remora_native_crashes:crashes()
 }).
 
-%% The caller is unlinked before a failed start, so that it gets the error as a value without trapping exits.
+%% The caller is unlinked before a failed start, so that it gets the error as a value without
+%% trapping exits.
 -spec start_link(remora_native_port:options()) -> gen_server:start_ret().
 start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
 
--spec restart(pid() | undefined) -> ok | {error, {native, not_supervised | remora_native:start_error()}}.
+-spec restart(pid() | undefined) ->
+    ok | {error, {native, not_supervised | remora_native:start_error()}}.
 restart(undefined) -> {error, {native, not_supervised}};
 restart(Child) ->
     try gen_server:call(Child, restart, infinity)
     catch exit:{_, {gen_server, call, _}} -> {error, {native, not_supervised}}
     end.
 
--spec init({pid(), remora_native_port:options()}) -> {ok, #state{}} | {stop, {shutdown, {native, remora_native:start_error()}}}.
+-spec init({pid(), remora_native_port:options()}) ->
+    {ok, #state{}} | {stop, {shutdown, {native, remora_native:start_error()}}}.
 init({Parent, #{name := Name, node := Node} = Options}) ->
     process_flag(trap_exit, true),
+    New = #state{options = Options, crashes = remora_native_crashes:new(time_now())},
+    Taken = <<"this VM refused the name ", Name/binary, ", which another child has">>,
     Result = case remora_native_services:claim(Name, Node) of
-                 true -> start_first(hold_calls(#state{options = Options, crashes = remora_native_crashes:new(time_now())}));
-                 false -> {error, {name_taken, <<"this VM refused the name ", Name/binary, ", which another child has">>}}
+                 true -> start_first(hold_calls(New));
+                 false -> {error, {name_taken, Taken}}
              end,
     case Result of
         {ok, State} -> {ok, become_ready(State)};
@@ -62,7 +71,8 @@ start_first(#state{options = #{node := Node, start_timeout := Timeout}} = State)
     Deadline = remora_time:deadline(Timeout),
     Result = case start_and_wait(Deadline, State) of
                  {error, {name_taken, _}} = Taken ->
-                     case await_free_name(Node, min(Deadline, remora_time:deadline(?NAME_FREE_MS))) of
+                     Until = min(Deadline, remora_time:deadline(?NAME_FREE_MS)),
+                     case await_free_name(Node, Until) of
                          true -> start_and_wait(Deadline, State);
                          false -> Taken
                      end;
@@ -85,14 +95,17 @@ start_and_wait(Deadline, State) ->
 
 start(Deadline, #state{options = Options} = State) ->
     case remora_native_port:start_link(Options, Deadline) of
-        {ok, Worker, Process} -> {ok, State#state{phase = starting, worker = Worker, process = Process}};
-        {error, Reason} -> {error, cause(Reason)}
+        {ok, Worker, Process} ->
+            {ok, State#state{phase = starting, worker = Worker, process = Process}};
+        {error, Reason} ->
+            {error, cause(Reason)}
     end.
 
 cause({shutdown, Cause}) -> Cause;
 cause(Reason) -> {exited, Reason}.
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {noreply, #state{}} | {reply, {error, unknown_request}, #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) ->
+    {noreply, #state{}} | {reply, {error, unknown_request}, #state{}}.
 handle_call(restart, From, #state{options = #{node := Node}, restarters = Restarters} = State) ->
     remora_log:own(notice, "the native service ~ts restarts on request", [Node]),
     {noreply, clear(0, State#state{restarters = [From | Restarters]})};
@@ -106,7 +119,8 @@ handle_cast(_Request, State) -> {noreply, State}.
 handle_info({ready, Worker}, #state{worker = Worker, options = #{node := Node}} = State) ->
     remora_log:own(notice, "the native service ~ts runs again", [Node]),
     {noreply, answer(ok, become_ready(State))};
-handle_info({'EXIT', Worker, _}, #state{phase = clearing, worker = Worker, options = #{start_timeout := Timeout}} = State) ->
+handle_info({'EXIT', Worker, _}, #state{phase = clearing, worker = Worker} = State) ->
+    #{start_timeout := Timeout} = State#state.options,
     case start(remora_time:deadline(Timeout), State) of
         {ok, Starting} -> {noreply, Starting};
         {error, Cause} -> {noreply, crashed(Cause, State#state{phase = starting, process = none})}
@@ -122,7 +136,8 @@ terminate(_Reason, #state{options = #{node := Node}} = State) ->
     end_program(stop_worker(release_calls(State)), kill_time(?STOP_MS, State)).
 
 become_ready(#state{options = #{node := Node}, crashes = Crashes} = State) ->
-    Running = publish(State#state{phase = running, crashes = remora_native_crashes:ready(time_now(), Crashes)}),
+    Ready = remora_native_crashes:ready(time_now(), Crashes),
+    Running = publish(State#state{phase = running, crashes = Ready}),
     _ = remora_native_services:set_availability(Node, running),
     release_calls(Running).
 
@@ -163,24 +178,28 @@ end_program(#state{options = #{node := Node}, process = Process}, KillAt) ->
     case remora_process:await_gone(Process, KillAt) of
         true -> ok;
         false ->
-            remora_log:own(error, "the native service ~ts (process ~b) did not stop in time, so it is killed",
+            remora_log:own(error, "the native service ~ts (process ~b) did not stop in time, "
+                                  "so it is killed",
                            [Node, remora_process:number(Process)]),
             _ = remora_program:kill(Process),
             ok
     end.
 
-%% The connection first delivers what the program has sent. It ends by itself, unless a child of the program has it too.
+%% The connection first delivers what the program has sent. It ends by itself, unless a child of the
+%% program has it too.
 disconnect(Node) ->
     IsClosed = fun() -> not lists:member(Node, nodes(connected)) end,
     remora_time:await(IsClosed, ?DISCONNECT_MS),
-    _ = [exit(Controller, kill) || {Peer, Controller} <- erlang:system_info(dist_ctrl), Peer =:= Node],
+    Controllers = proplists:get_all_values(Node, erlang:system_info(dist_ctrl)),
+    lists:foreach(fun(Controller) -> exit(Controller, kill) end, Controllers),
     remora_time:await(IsClosed, ?DISCONNECT_MS).
 
 await_free_name(Node, Deadline) ->
     [Name, _] = string:split(atom_to_list(Node), "@"),
     case {erl_epmd:names({127, 0, 0, 1}), remora_time:left(Deadline)} of
         {{ok, Names}, Left} when Left > 0 ->
-            not lists:keymember(Name, 1, Names) orelse receive after ?NAME_POLL_MS -> await_free_name(Node, Deadline) end;
+            not lists:keymember(Name, 1, Names)
+                orelse receive after ?NAME_POLL_MS -> await_free_name(Node, Deadline) end;
         _ -> false
     end.
 
@@ -196,9 +215,12 @@ release_calls(#state{gate = Gate} = State) ->
     _ = Gate =:= none orelse exit(Gate, kill),
     State#state{gate = none}.
 
-publish(#state{options = #{name := Name, node := Node}, phase = Phase, crashes = Crashes} = State) ->
-    Service = #{name => Name, node => Node, state => case Phase of running -> running; _ -> restarting end,
-                crashes => remora_native_crashes:count(Crashes), last_exit => remora_native_crashes:last_exit(Crashes)},
+publish(#state{options = Options, phase = Phase, crashes = Crashes} = State) ->
+    #{name := Name, node := Node} = Options,
+    Service = #{name => Name, node => Node,
+                state => case Phase of running -> running; _ -> restarting end,
+                crashes => remora_native_crashes:count(Crashes),
+                last_exit => remora_native_crashes:last_exit(Crashes)},
     _ = remora_native_services:publish(Service, remora_native_crashes:loop_until(Crashes)),
     State.
 

@@ -1,7 +1,9 @@
-%%% @doc One run of a native service's program. The process owns the port, logs the output and keeps a batcher running.
+%%% @doc One run of a native service's program. The process owns the port, logs the output and keeps
+%%% a batcher running.
 %%%
-%%% It sends its parent `{ready, self()}' when the service is connected, and exits with `{shutdown, Cause}' when the program does
-%%% or its start fails. The parent sees to it that the program has ended (remora_native_child).
+%%% It sends its parent `{ready, self()}' when the service is connected, and exits with `{shutdown,
+%%% Cause}' when the program does or its start fails. The parent sees to it that the program has
+%%% ended (remora_native_child).
 %%% @private
 -module(remora_native_port).
 
@@ -9,14 +11,16 @@
 -export([init/3]).
 -export_type([options/0]).
 
--type options() :: #{name := binary(), node := node(), program := file:filename_all(), args := [unicode:chardata()],
-                     visibility := hidden | visible, start_timeout := timeout()}.
+-type options() :: #{name := binary(), node := node(), program := file:filename_all(),
+                     args := [unicode:chardata()], visibility := hidden | visible,
+                     start_timeout := timeout()}.
 
 -define(FOLLOW_MS, 1_000).  % OTP announces no change of the VM's settings, so they are polled.
 -define(CONNECTED_CHECK_MS, 5_000).
 -define(EXIT_STATUS_MS, 500).
 -define(BATCHER_MS, 100).
--define(WAITING_MAX, 100).  % With more messages in the mailbox, lines below `warning' are dropped and counted.
+%% With more messages in the mailbox, lines below `warning' are dropped and counted.
+-define(WAITING_MAX, 100).
 
 -record(state, {
     parent :: pid(),
@@ -32,7 +36,8 @@
 }).
 
 %% @doc Returns as soon as the program has a process. The caller must trap exits.
--spec start_link(options(), ReadyBy :: remora_time:deadline()) -> {ok, pid(), remora_process:process()} | {error, Reason :: term()}.
+-spec start_link(options(), ReadyBy :: remora_time:deadline()) ->
+    {ok, pid(), remora_process:process()} | {error, Reason :: term()}.
 start_link(Options, Deadline) ->
     Pid = proc_lib:spawn_link(?MODULE, init, [self(), Options, Deadline]),
     receive
@@ -46,8 +51,10 @@ init(Parent, #{node := Node, program := Program, start_timeout := Timeout} = Opt
     Port = try open(Options) catch error:Reason -> stop({not_started, Program, Reason}) end,
     Process = remora_process:of_port(Port),
     Parent ! {opened, self(), Process},
-    remora_process:tell_port(Port, [[remora_vm_tls:handover() || remora_vm_tls:is_used()], remora_program:cookie_line(Node)]),
-    State = #state{parent = Parent, node = Node, port = Port, process = Process, check_at = remora_time:deadline(0)},
+    Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
+    remora_process:tell_port(Port, [Tls, remora_program:cookie_line(Node)]),
+    State = #state{parent = Parent, node = Node, port = Port, process = Process,
+                   check_at = remora_time:deadline(0)},
     Ready = await_ready(follow(State), Timeout, Deadline),
     connect(Node),
     #state{batcher = Batcher} = Serving = watch(Ready),
@@ -63,7 +70,8 @@ init(Parent, #{node := Node, program := Program, start_timeout := Timeout} = Opt
 %% The cookie travels on standard input, where other users cannot read it.
 open(#{node := Node, program := Program, args := Given, visibility := Visibility}) ->
     Own = [unicode:characters_to_binary(Arg) || Arg <- Given],
-    Args = ["--name", atom_to_binary(Node), "--cookie-file", "-", "--lifeline", "stdin", "--log-format", "term"]
+    Args = ["--name", atom_to_binary(Node), "--cookie-file", "-", "--lifeline", "stdin",
+            "--log-format", "term"]
         ++ ["--hidden" || Visibility =:= hidden]
         ++ ["--dist-tls-from-vm" || remora_vm_tls:is_used()]
         ++ remora_vm_settings:arguments(Own)
@@ -93,8 +101,10 @@ await_ready(#state{port = Port, parent = Parent} = State, Timeout, Deadline) ->
 
 %% The first attempt may have joined that of a process which still looked for the previous program.
 connect(Node) ->
-    _ = net_kernel:connect_node(Node) =:= true orelse net_kernel:connect_node(Node) =:= true orelse stop({unreachable, Node}),
-    ok.
+    case net_kernel:connect_node(Node) =:= true orelse net_kernel:connect_node(Node) of
+        true -> ok;
+        _ -> stop({unreachable, Node})
+    end.
 
 -spec loop(#state{}) -> no_return().
 loop(#state{port = Port, parent = Parent, batcher = Batcher} = State) ->
@@ -135,8 +145,8 @@ watch(#state{node = Node, batcher = Batcher, check_at = CheckAt} = State) ->
         false -> Checked
     end.
 
-%% A port reports an exit only when its output has ended, which a child of the service can delay for ever. A child that was
-%% forked has the connection too.
+%% A port reports an exit only when its output has ended, which a child of the service can delay for
+%% ever. A child that was forked has the connection too.
 check_process(#state{process = Process} = State) ->
     _ = remora_process:is_gone(Process) andalso erlang:send_after(?EXIT_STATUS_MS, self(), exited),
     State#state{check_at = remora_time:deadline(?CONNECTED_CHECK_MS)}.
@@ -155,7 +165,8 @@ log({Level, Meta, Text}, #state{node = Node, dropped = Dropped} = State) ->
     case Waiting > ?WAITING_MAX andalso logger:compare_levels(Level, warning) =:= lt of
         true -> State#state{last_line = Text, dropped = Dropped + 1};
         false ->
-            _ = Dropped > 0 andalso remora_log:own(notice, "~b log lines of ~ts were dropped", [Dropped, Node]),
+            _ = Dropped > 0
+                andalso remora_log:own(notice, "~b log lines of ~ts were dropped", [Dropped, Node]),
             logger:log(Level, "~ts: ~ts", [Node, Text], Meta#{remora => native, service => Node}),
             State#state{last_line = Text, dropped = 0}
     end.

@@ -1,4 +1,5 @@
-%%% @doc The native services that this VM supervises. Each child keeps a table of its own, so a reader never waits for it.
+%%% @doc The native services that this VM supervises. Each child keeps a table of its own, so a
+%%% reader never waits for it.
 %%% @private
 -module(remora_native_services).
 
@@ -6,10 +7,11 @@
 -export([claim/2, release/1, set_availability/2, publish/2]).
 -export_type([service/0, availability/0]).
 
-%% `crashes' counts the program's exits and failed restarts since the child started. `last_exit' completes "it exited", as in
-%% "on signal 11 (SIGSEGV)".
--type service() :: #{name := binary(), node := node(), state := running | restarting, crashes := non_neg_integer(),
-                     is_crash_loop := boolean(), last_exit := binary() | none}.
+%% `crashes' counts the program's exits and failed restarts since the child started. `last_exit'
+%% completes "it exited", as in "on signal 11 (SIGSEGV)".
+-type service() :: #{name := binary(), node := node(), state := running | restarting,
+                     crashes := non_neg_integer(), is_crash_loop := boolean(),
+                     last_exit := binary() | none}.
 %% Gate is a process that exits when the program is ready, or when its child stops.
 -type availability() :: running | {starting, Gate :: pid()} | stopping | unsupervised.
 
@@ -54,8 +56,10 @@ claim(Name, Node) ->
     try register(child_name(Node), self()) of
         true ->
             _ = ets:new(child_name(Node), [named_table]),
-            %% These stay, because a change of a persistent term makes every process collect its garbage.
-            _ = [persistent_term:put({?MODULE, Key}, Node) || Key <- [Name, binary_to_atom(Name), Node, atom_to_binary(Node)]],
+            %% These stay, because a change of a persistent term makes every process collect its
+            %% garbage.
+            Keys = [Name, binary_to_atom(Name), Node, atom_to_binary(Node)],
+            lists:foreach(fun(Key) -> persistent_term:put({?MODULE, Key}, Node) end, Keys),
             true
     catch
         error:badarg -> false
@@ -69,7 +73,8 @@ set_availability(Node, Availability) -> ets:insert(child_name(Node), {availabili
 
 %% @doc list/0 adds `is_crash_loop', which is true until the deadline.
 -spec publish(#{node := node(), _ => _}, LoopUntil :: remora_time:deadline()) -> true.
-publish(#{node := Node} = Service, LoopUntil) -> ets:insert(child_name(Node), {service, Service, LoopUntil}).
+publish(#{node := Node} = Service, LoopUntil) ->
+    ets:insert(child_name(Node), {service, Service, LoopUntil}).
 
 lookup(Table, Key) ->
     try ets:lookup(Table, Key)
