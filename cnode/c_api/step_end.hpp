@@ -11,8 +11,8 @@ namespace remora::c_api {
 class step_end {
 public:
   void start(node::core& node, std::function<void()> run);
-  void
-  request(); // The requests of one step lead to one call. There is none after the node has begun to stop.
+  // The requests of one step lead to one call. There is none after the node has begun to stop.
+  void request();
 
 private:
   node::task<> serve(node::self me);

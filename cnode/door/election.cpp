@@ -78,7 +78,7 @@ read_settings(etf::view options, hosts::election_settings out, given const& all)
   special const postgres_lease{"postgres_lease", take_lease};
   auto settings = hosts::settings_of(out);
   // Only the package's helper for tests passes this, so an error does not list it.
-  if (options.find("has_no_predecessor"))
+  if (auto const map = options.map(); map && map->find("has_no_predecessor"))
     settings.push_back({.key = "has_no_predecessor", .at = &out.core.has_no_predecessor, .help = {}});
   std::erase_if(settings, [](base::setting const& s) { return s.key.starts_with("postgres_"); });
   if (auto wrong = read_options(options, settings, all, {postgres_lease}))

@@ -19,7 +19,7 @@ namespace remora::os {
 int open_socket(int family, int type, int protocol);
 int accept_socket(int listener);
 
-// A flag that poll() can wait for. Calls of raise() and lower() must alternate.
+// A flag that poll() can wait for. It may be raised twice, or lowered in vain.
 class pollable_flag {
 public:
   pollable_flag(); // Throws std::system_error without a free descriptor.
