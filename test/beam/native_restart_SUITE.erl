@@ -14,6 +14,7 @@ cases() ->
      calls_that_may_have_run_are_not_repeated, unsent_calls_pass_a_restart, calls_survive_many_restarts,
      full_connection_holds_nobody, restart_replaces_any_program, restart_ends_the_child_of_a_wrapper,
      restart_reports_its_failure, stop_interrupts_a_restart,
+     steady_calls_pass_a_full_connection, a_connected_program_is_not_suspected,
      absent_services_hold_no_call, services_of_others].
 
 peers() -> [shim_ct:peer_opts(?MODULE, [native_SUITE])].
@@ -134,13 +135,8 @@ full_connection_holds_nobody(Config) ->
     with_service(Config, fun(_) ->
         Batcher = await_batcher(),
         remora_ct:freeze(#{os_pid => call(pid, [])}),
-        TimeOut = fun(Size) -> ?assertError({erpc, timeout}, remora_native:call(s, m, size, [<<0:Size/unit:8>>], 20)) end,
-        Fill = fun Fill(Left) ->
-            TimeOut(1_000_000),
-            Left > 0 andalso (erlang:send({nobody, service_node()}, x, [nosuspend]) =:= nosuspend orelse Fill(Left - 1))
-        end,
-        ?assert(Fill(200)),
-        remora_ct:pmap(fun(Size) -> [TimeOut(Size) || _ <- lists:seq(1, 10)] end, [10, 30_000 | ?SIZES] ++ lists:duplicate(200, 30_000)),
+        ?assert(fill_connection(200)),
+        remora_ct:pmap(fun(Size) -> [time_out(Size) || _ <- lists:seq(1, 10)] end, [10, 30_000 | ?SIZES] ++ lists:duplicate(200, 30_000)),
         wait_until(fun() -> process_info(Batcher, [status, message_queue_len]) =:= [{status, waiting}, {message_queue_len, 0}] end, ?WAIT),
         Waiting = [begin_call(fun() -> call(size, [<<0:Size/unit:8>>]) end) || Size <- ?SIZES],
         ok = remora_native:restart(s),
@@ -166,6 +162,42 @@ restart_replaces_any_program(Config) ->
              ?assertMatch(#{state := running, crashes := 0, last_exit := none}, listed()),
              ?assertEqual(1, erpc:call(service_node(), m, ready_calls, []))
          end || Harm <- Harms]
+    end).
+
+time_out(Size) ->
+    ?assertError({erpc, timeout}, remora_native:call(s, m, size, [<<0:Size/unit:8>>], 20)).
+
+fill_connection(0) ->
+    false;
+fill_connection(Left) ->
+    time_out(1_000_000),
+    erlang:send({nobody, service_node()}, x, [nosuspend]) =:= nosuspend
+        orelse fill_connection(Left - 1).
+
+%% The batcher's mailbox is never quiet for a millisecond.
+steady_calls_pass_a_full_connection(Config) ->
+    with_service(Config, fun(_) ->
+        Batcher = await_batcher(),
+        Program = #{os_pid => call(pid, [])},
+        remora_ct:freeze(Program),
+        ?assert(fill_connection(200)),
+        Waiting = begin_call(fun() -> call(same, [1]) end),
+        Chatter = spawn(fun Chat() -> Batcher ! ignored, erlang:yield(), Chat() end),
+        remora_ct:thaw(Program),
+        try ?assertEqual(1, result(Waiting)) after exit(Chatter, kill) end
+    end).
+
+%% /proc hides it under hidepid, and from a VM that has no descriptor left.
+a_connected_program_is_not_suspected(Config) ->
+    Look = {remora_process, is_gone, 1},
+    run(peer(1, Config), fun() ->
+        {module, _} = code:ensure_loaded(remora_process),
+        1 = erlang:trace_pattern(Look, true, [call_count])
+    end),
+    with_service(Config, fun(_) ->
+        ?assertEqual(1, call(same, [1])),
+        ?assertEqual({call_count, 0}, erlang:trace_info(Look, call_count)),
+        erlang:trace_pattern(Look, false, [call_count])
     end).
 
 %% The script does not use exec, so the port's process is not the paused one.

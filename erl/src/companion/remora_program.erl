@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_program).
 
--export([find/1, cookie_line/1, start_error/2, describe_exit/1, stop/3, kill/1]).
+-export([find/1, cookie_line/1, start_error/2, describe_exit/1, stop/3, await_exit/3, kill/1]).
 -export_type([start_error/0]).
 
 -type start_error() :: {usage | name_taken | no_epmd | address_in_use | bad_address, LastLine :: binary()}
@@ -56,11 +56,15 @@ describe_exit(Status) -> io_lib:format("with exit status ~b", [Status]).
 -spec stop(port(), remora_process:process(), Who :: unicode:chardata()) -> ok.
 stop(Port, Process, Who) ->
     remora_process:close_port(Port),
-    case remora_process:await_gone(Process, remora_time:deadline(?LEAVE_MS)) of
+    await_exit(Process, remora_time:deadline(?LEAVE_MS), Who).
+
+-spec await_exit(remora_process:process(), remora_time:deadline(), unicode:chardata()) -> ok.
+await_exit(Process, KillAt, Who) ->
+    case remora_process:await_gone(Process, KillAt) of
         true -> ok;
         false ->
-            remora_log:own(error, "~ts (process ~b) did not stop within ~b ms, so it is killed",
-                           [Who, remora_process:number(Process), ?LEAVE_MS]),
+            remora_log:own(error, "~ts (process ~b) did not stop in time, so it is killed",
+                           [Who, remora_process:number(Process)]),
             _ = kill(Process),
             ok
     end.

@@ -177,10 +177,13 @@ loop(#state{sent = Sent, is_full = IsFull} = State, Waiting, Weight) ->
             _ = close(State, Waiting),
             return_arrivals(),
             exit(shutdown);
+        retry ->
+            Retried = send_cancels(State#state{is_full = false}),
+            {Next, Unsent, Left} = send_batch(Retried, Waiting, Weight),
+            loop(Next, Unsent, Left);
         _ -> loop(State, Waiting, Weight)
     after time_to_send(State, Weight) ->
-        Retried = send_cancels(State#state{is_full = false}),
-        {Next, Unsent, Left} = send_batch(Retried, Waiting, Weight),
+        {Next, Unsent, Left} = send_batch(State, Waiting, Weight),
         loop(Next, Unsent, Left)
     end.
 
@@ -193,7 +196,7 @@ admit({Alias, _, _, _, _, _, _}, #state{is_open = IsOpen} = State, Waiting, Weig
     loop(State, Waiting, Weight).
 
 -spec time_to_send(#state{}, Weight :: non_neg_integer()) -> timeout().
-time_to_send(#state{is_full = true}, _) -> ?FULL_RETRY_MS;
+time_to_send(#state{is_full = true}, _) -> infinity;
 time_to_send(#state{sent = []}, Weight) when Weight > 0 -> 0;
 time_to_send(#state{sent = [_]}, Weight) when Weight >= ?SECOND_BATCH_MIN -> 0;
 time_to_send(_, _) -> infinity.
@@ -208,7 +211,7 @@ send_batch(#state{server = Server, sent = Sent} = State, Waiting, Weight) ->
     {Groups, Aliases} = group(Waiting, [], []),
     case send(Server, Groups) of
         ok -> {State#state{sent = Sent ++ [Aliases]}, [], 0};
-        nosuspend -> {State#state{is_full = true}, Waiting, Weight};
+        nosuspend -> {retry_later(State), Waiting, Weight};
         noconnect -> {close(State, Waiting), [], 0}
     end.
 
@@ -216,9 +219,15 @@ send_batch(#state{server = Server, sent = Sent} = State, Waiting, Weight) ->
 send_cancels(#state{cancels = []} = State) -> State;
 send_cancels(#state{server = Server, cancels = [Alias | Others]} = State) ->
     case send(Server, {cancel, Alias}) of
-        nosuspend -> State#state{is_full = true};
+        nosuspend -> retry_later(State);
         _ -> send_cancels(State#state{cancels = Others})
     end.
+
+%% Steady calls would restart the timeout of a `receive' for ever.
+-spec retry_later(#state{}) -> #state{}.
+retry_later(#state{is_full = IsFull} = State) ->
+    _ = IsFull orelse erlang:send_after(?FULL_RETRY_MS, self(), retry),
+    State#state{is_full = true}.
 
 send(Server, Message) -> erlang:send(Server, Message, [noconnect, nosuspend]).
 

@@ -16,8 +16,7 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(STOP_MS, 5_000).    % The program has so long to exit when its child stops,
--define(REPLACE_MS, 2_000). % so long for restart/1, which a call with the default timeout outlasts,
--define(UNREADY_MS, 500).   % and so long if it has not served yet.
+-define(REPLACE_MS, 2_000). % and so long for restart/1, which the default timeout outlasts.
 -define(DISCONNECT_MS, 1_000).
 %% The service of a VM that was killed exits within 5 s (cnode/cli/service.cpp).
 -define(NAME_FREE_MS, 6_000).
@@ -87,7 +86,7 @@ start_and_wait(Deadline, State) ->
             receive
                 {ready, Worker} -> {ok, Starting};
                 {'EXIT', Worker, Reason} ->
-                    end_program(Starting, kill_time(?UNREADY_MS, Starting)),
+                    end_program(Starting, remora_time:deadline(?STOP_MS)),
                     {error, cause(Reason)}
             end;
         {error, _} = Error -> Error
@@ -170,20 +169,11 @@ stop_worker(#state{worker = Worker} = State) ->
     exit(Worker, kill),
     State#state{worker = none}.
 
-kill_time(GraceMs, #state{phase = running}) -> remora_time:deadline(GraceMs);
-kill_time(_, #state{phase = starting}) -> remora_time:deadline(?UNREADY_MS);
-kill_time(_, #state{phase = clearing, kill_at = KillAt}) -> KillAt.
+kill_time(_, #state{phase = clearing, kill_at = KillAt}) -> KillAt;
+kill_time(GraceMs, _) -> remora_time:deadline(GraceMs).
 
 end_program(#state{options = #{node := Node}, process = Process}, KillAt) ->
-    case remora_process:await_gone(Process, KillAt) of
-        true -> ok;
-        false ->
-            remora_log:own(error, "the native service ~ts (process ~b) did not stop in time, "
-                                  "so it is killed",
-                           [Node, remora_process:number(Process)]),
-            _ = remora_program:kill(Process),
-            ok
-    end.
+    remora_program:await_exit(Process, KillAt, ["the native service ", atom_to_binary(Node)]).
 
 %% The connection first delivers what the program has sent. It ends by itself, unless a child of the
 %% program has it too.

@@ -16,7 +16,6 @@
                      start_timeout := timeout()}.
 
 -define(FOLLOW_MS, 1_000).  % OTP announces no change of the VM's settings, so they are polled.
--define(CONNECTED_CHECK_MS, 5_000).
 -define(EXIT_STATUS_MS, 500).
 -define(BATCHER_MS, 100).
 %% With more messages in the mailbox, lines below `warning' are dropped and counted.
@@ -28,7 +27,6 @@
     batcher = none :: reference() | none | unbatched,
     port :: port(),
     process :: remora_process:process(),
-    check_at :: remora_time:deadline(), % The process of a connected program is looked at then.
     output = remora_output:new() :: remora_output:output(),
     last_line = <<>> :: binary(),
     dropped = 0 :: non_neg_integer(),
@@ -53,8 +51,7 @@ init(Parent, #{node := Node, program := Program, start_timeout := Timeout} = Opt
     Parent ! {opened, self(), Process},
     Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
     remora_process:tell_port(Port, [Tls, remora_program:cookie_line(Node)]),
-    State = #state{parent = Parent, node = Node, port = Port, process = Process,
-                   check_at = remora_time:deadline(0)},
+    State = #state{parent = Parent, node = Node, port = Port, process = Process},
     Ready = await_ready(follow(State), Timeout, Deadline),
     connect(Node),
     #state{batcher = Batcher} = Serving = watch(Ready),
@@ -92,11 +89,9 @@ await_ready(#state{port = Port, parent = Parent} = State, Timeout, Deadline) ->
             end;
         {Port, {exit_status, Status}} -> stop(remora_program:start_error(Status, last_line(State)));
         {'EXIT', Port, Reason} -> stop({exited, Reason}); % It exited before it had read its input.
-        {'EXIT', Parent, _} -> exit(shutdown);
-        exited -> stop({exited, unknown})
-    after min(Left, ?FOLLOW_MS) ->
-        _ = remora_time:left(Deadline) =:= 0 andalso stop({timeout, Timeout}),
-        await_ready(check_process(State), Timeout, Deadline)
+        {'EXIT', Parent, _} -> exit(shutdown)
+    after Left ->
+        stop({timeout, Timeout})
     end.
 
 %% The first attempt may have joined that of a process which still looked for the previous program.
@@ -133,23 +128,20 @@ follow(#state{port = Port, node = Node, followed = Before} = State) ->
     _ = Line =:= [] orelse remora_process:tell_port(Port, Line),
     State#state{followed = Now}.
 
-watch(#state{node = Node, batcher = Batcher, check_at = CheckAt} = State) ->
-    _ = erlang:send_after(?FOLLOW_MS, self(), follow),
-    IsConnected = lists:member(Node, nodes(connected)),
-    Checked = case IsConnected andalso remora_time:left(CheckAt) > 0 of
-                  true -> State;
-                  false -> check_process(State)
-              end,
-    case IsConnected andalso Batcher =:= none of
-        true -> Checked#state{batcher = remora_native_batcher:start(Node)};
-        false -> Checked
-    end.
-
 %% A port reports an exit only when its output has ended, which a child of the service can delay for
-%% ever. A child that was forked has the connection too.
-check_process(#state{process = Process} = State) ->
-    _ = remora_process:is_gone(Process) andalso erlang:send_after(?EXIT_STATUS_MS, self(), exited),
-    State#state{check_at = remora_time:deadline(?CONNECTED_CHECK_MS)}.
+%% ever. A process that cannot be seen counts as gone, so that is not asked of a connected one.
+watch(#state{node = Node, process = Process, batcher = Batcher} = State) ->
+    _ = erlang:send_after(?FOLLOW_MS, self(), follow),
+    case lists:member(Node, nodes(connected)) of
+        true when Batcher =:= none ->
+            State#state{batcher = remora_native_batcher:start(Node)};
+        true ->
+            State;
+        false ->
+            _ = remora_process:is_gone(Process)
+                andalso erlang:send_after(?EXIT_STATUS_MS, self(), exited),
+            State
+    end.
 
 %% Also returns whether the service has reported that it is ready.
 read(Data, #state{output = Output} = State) ->
