@@ -500,6 +500,8 @@ pub fn a_host_without_shards_takes_no_timers(query: Query) {
     rows
   }
   assert cluster.start_node("cut_off@127.0.0.1", "secret") == Ok(Nil)
+  // Without a peer, the test would run as a cluster of one.
+  let assert Ok(peer) = testing.start_peer("bystander")
   let minority = remora.new() |> remora.with_cluster_size(3)
   let answers = {
     use <- testing.with_standalone(minority, [
@@ -507,6 +509,7 @@ pub fn a_host_without_shards_takes_no_timers(query: Query) {
     ])
     list.map([1, 2, 3], fn(_) { process.receive_forever(polls) })
   }
+  testing.stop_peer(peer)
   assert cluster.stop_node() == Ok(Nil)
   assert answers == [Ok(["61"]), Ok([]), Ok([])]
   assert query("SELECT wake_at::text FROM remora_durable_entities", [])

@@ -38,7 +38,8 @@ PACKAGE_ONLY = {
     "start_timeout": "Timeout for the companion's startup.",
     "call_timeout": "Timeout for each call that is not given its own.",
     "ordered_shutdown": "On SIGTERM, stop the children that follow remora [in reverse order]"
-                        "(production.md#the-recommended-set-up), where no OTP application would.",
+                        "(production.md#the-recommended-set-up), where no OTP application would. "
+                        "Stop the VM [when the supervisor gives up](production.md#when-the-supervisor-gives-up).",
     "max_new_atoms": "Number of [atoms](gleam_reference.md#atoms) that remora may create from text; none by default.",
     "restart_intensity": "`{Restarts, Seconds}` of remora's own supervisor. Beyond that, remora exits and your "
                          "supervisor decides.",
