@@ -159,14 +159,13 @@ endforeach()
 foreach(suite broadcast hidden)
   set(releases_${suite} otp27+29)
 endforeach()
-set(releases_service_health none)
 set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
 # These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So they
 # run only on the machine's OTP.
 foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight entity_order example face
     model native native_restart page program readiness scope scope_fence scope_presence scope_rooms service shim_election shim_many shim_membership shim_race
-    shim_singleton stalls)
+    service_health shim_singleton stalls)
   set(releases_${suite} none)
 endforeach()
 

@@ -7,11 +7,7 @@
 -define(WAIT, 30_000).
 
 all() -> remora_ct:all().
-
-%% They run once, on the machine's own release.
-groups() ->
-    Own = list_to_atom(lists:concat([otp, ?OTP_RELEASE])),
-    [{Group, Properties, [Case || Group =:= Own, Case <- Cases]} || {Group, Properties, Cases} <- remora_ct:groups(cases())].
+groups() -> remora_ct:groups(cases()).
 
 cases() ->
     [each_signal_is_logged, each_way_of_calling_is_named, other_threads_are_named, each_format_has_the_line,
