@@ -9,7 +9,7 @@
 namespace remora::io {
 
 // Records are reused and never freed, so a handler can walk through them without a lock.
-class alignas(64) thread_record final : public node::work_record {
+class alignas(64) thread_record final : public node::work_record { // NOLINT(*-virtual-class-destructor)
 public:
   void set(node::process const& p) override;
   void set(node::work_name const& name);
