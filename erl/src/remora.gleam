@@ -847,7 +847,10 @@ pub fn with_start_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// )
 /// |> remora.supervised
 /// ```
-pub fn with_membership(builder: Builder, options: membership.Options) -> Builder {
+pub fn with_membership(
+  builder: Builder,
+  options: membership.Options,
+) -> Builder {
   put(builder, start_option.Membership(options))
 }
 
@@ -1252,7 +1255,9 @@ pub fn discovery_status() -> Result(DiscoveryStatus, Unavailable)
 /// let assert Ok(remora.CompanionUp) = process.receive(events, within: 5000)
 /// remora.unsubscribe(subscription)
 /// ```
-pub fn subscribe(listener: Subject(Event)) -> Result(Subscription, Unavailable) {
+pub fn subscribe(
+  listener: Subject(Event),
+) -> Result(Subscription, Unavailable) {
   subscription.owner(listener)
   |> subscribe_events(subscription.forward(listener))
   |> result.map(Subscription)
@@ -1290,7 +1295,8 @@ pub fn describe_start_error(error: StartError) -> String {
       "remora is already started as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
     BinaryFailed(error) -> binary.describe_binary_error(error)
-    UsageRefused(words) -> "the companion rejected its options: " <> words
+    UsageRefused(words) ->
+      "the companion rejected its options: " <> words
     NameTaken(words) -> "the companion's name is taken: " <> words
     NoEpmd(words) -> "the companion needs an epmd: " <> words
     AddressUnavailable(words) -> "the companion cannot listen: " <> words
@@ -1338,7 +1344,10 @@ pub fn describe_refresh_error(error: RefreshError) -> String {
   }
 }
 
-fn each(nodes: List(#(String, error)), describe: fn(error) -> String) -> String {
+fn each(
+  nodes: List(#(String, error)),
+  describe: fn(error) -> String,
+) -> String {
   case nodes {
     [] -> ""
     [#(_, error)] -> describe(error)
