@@ -38,8 +38,7 @@ handle_event(_Other, State) -> {ok, State}.
 -spec is_unowned_supervisor(pid() | none | undefined) -> boolean().
 is_unowned_supervisor(None) when is_atom(None) -> false;
 is_unowned_supervisor(Pid) ->
-    element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor
-        andalso application:get_application(Pid) =:= undefined.
+    remora_main_watch:is_supervisor(Pid) andalso application:get_application(Pid) =:= undefined.
 
 %% A supervisor lists its children in reverse order of their start. It exits meanwhile if `main'
 %% does, and then stops the remaining ones itself.

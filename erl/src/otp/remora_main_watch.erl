@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_main_watch).
 
--export([start/1, stop/0]).
+-export([start/1, stop/0, is_supervisor/1]).
 -export([init/2, report/3]).
 
 -type activity() :: idle | {child_exited, Reason :: term()} | busy.
