@@ -13,7 +13,7 @@ cases() ->
     [stop_of_the_vm_waits, sigterm_waits_after_the_companion_has_left,
      stop_of_an_application_leaves_the_queue,
      stop_ignores_later_broadcasts, stops_give_up_once_and_count, empty_queue_delays_no_stop,
-     queue_outlasts_a_restart, lost_connection_releases_the_senders].
+     end_of_the_vm_restarts_nothing, queue_outlasts_a_restart, lost_connection_releases_the_senders].
 
 peers() -> [#{}].
 
@@ -87,6 +87,31 @@ empty_queue_delays_no_stop(Config) ->
     ok = shim_ct:stop(Vm),
     ?assertEqual(undefined, rcall(Vm, erlang, whereis, [remora_broadcast_server])),
     ?assertEqual(0, logged_count(Log)).
+
+%% A restart without kernel fails, and the VM may print that as it exits.
+end_of_the_vm_restarts_nothing(Config) ->
+    [Vm] = cluster(Config, [#{}]),
+    File = remora_ct:tmp_path(atom_to_list(remora_ct:unique("last_words"))),
+    rcall(Vm, erlang, spawn, [?MODULE, note_stand_in_after_kernel, [File]]),
+    await_exit(Vm),
+    Outside = remora_ct:outside(maps:get(release, peer(1, Config)), File),
+    ?assertEqual({ok, <<"runs">>}, file:read_file(Outside)).
+
+%% `init' is held between the end of the applications and its killing of all that is left.
+note_stand_in_after_kernel(File) ->
+    true = group_leader(whereis(init), self()),
+    Children = supervisor:which_children(remora_local_sup),
+    {_, StandIn, _, _} = lists:keyfind(remora_broadcast_server, 1, Children),
+    Controller = whereis(application_controller),
+    Monitor = monitor(process, Controller),
+    true = erlang:suspend_process(Controller),
+    ok = init:stop(),
+    {stopping, _} = init:get_status(),
+    true = erlang:suspend_process(whereis(init)),
+    true = erlang:resume_process(Controller),
+    receive {'DOWN', Monitor, _, _, _} -> ok end,
+    State = try sys:get_state(StandIn, ?WAIT) of _ -> "runs" catch exit:_ -> "has exited" end,
+    ok = file:write_file(File, State, [raw]).
 
 queue_outlasts_a_restart(Config) ->
     [Vm, Hung] = cluster(Config, [#{}, plain]),

@@ -67,8 +67,14 @@ handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), state()) -> {noreply, state()} | {stop, normal, state()}.
-handle_info({'DOWN', _, process, Server, _}, {_, Server} = State) -> {stop, normal, State};
-handle_info(_Other, State) -> {noreply, State}.
+%% kernel kills the server as it ends. A restart would then fail, and print errors as the VM exits.
+handle_info({'DOWN', _, process, Server, _}, {_, Server} = State) ->
+    case whereis(kernel_sup) of
+        undefined -> {noreply, State};
+        _ -> {stop, normal, State}
+    end;
+handle_info(_Other, State) ->
+    {noreply, State}.
 
 -spec terminate(term(), state()) -> ok.
 terminate(shutdown, {remora, Server}) ->
