@@ -130,6 +130,9 @@ beside_callers(Count, Owner, Call) ->
 beside_idle_entities(Count) ->
     [{ok, _} = remora_entity:whereis(things, Key) || Key <- lists:seq(1, Count)],
     Shard = shard(),
+    %% The next sample reads each key that has just started, and could fall into the measurement.
+    Shard ! sample,
+    {ok, _} = sys:statistics(Shard, get, ?WAIT),
     Channel = fun() ->
                       Shard ! {open, self(), 1},
                       receive opened -> Shard ! {self(), release} end
