@@ -6,6 +6,7 @@
 
 -define(WAIT, 30_000).
 -define(NAMES, 100_000).
+-define(LOTS_AT_ONCE, 10_000).
 
 cases() -> [shows_the_cluster, omits_a_visitor_that_has_gone, shows_a_cut, finds_a_name, viewers_are_bounded, shows_entities].
 
@@ -165,6 +166,11 @@ shows_entities(Config) ->
         Shows("#event-list li", "[0-9]+ shards of things moved from a@127.0.0.1 to c@127.0.0.1"),
         Shows("#kinds", "c@127.0.0.1: 42 shards"),
         ?assertEqual(0, browser:run(Page, "document.querySelectorAll('.troubled').length")),
+        %% A busy machine takes minutes for all of them, so each part has its own time.
+        [begin
+             ct:timetrap({minutes, 6}),
+             ok = rcall(A, ?MODULE, open_lots, [First, min(First + ?LOTS_AT_ONCE - 1, ?NAMES)])
+         end || First <- lists:seq(0, ?NAMES, ?LOTS_AT_ONCE)],
         ok = rcall(A, ?MODULE, make_trouble, []),
         Total = "[...document.querySelector('#kinds').textContent.matchAll(/([0-9]+) entities/g)]"
                 ".reduce((sum, found) => sum + Number(found[1]), 0)",
@@ -193,8 +199,11 @@ shows_entities(Config) ->
         lists:foreach(fun remora_ct:stop/1, Vms)
     end.
 
+open_lots(First, Last) ->
+    Open = fun(N) -> entity_app:cast(<<"lot-", (integer_to_binary(N))/binary>>, open) end,
+    lists:foreach(Open, lists:seq(First, Last)).
+
 make_trouble() ->
-    [entity_app:cast(<<"lot-", (integer_to_binary(N))/binary>>, open) || N <- lists:seq(0, ?NAMES)],
     _ = entity_app:block(<<"lot-31337">>),
     [entity_app:cast(<<"lot-31337">>, bid) || _ <- lists:seq(1, 5_000)],
     _ = spawn(fun Crash() ->
