@@ -10,22 +10,23 @@
 
 %% From the bottom up.
 -define(LAYERS, [{shim, [shim]},
-                 {runtime, [base, mirror, otp, discovery, gateway, local, companion, standalone, mode]},
+                 {runtime, [base, mirror, otp, global, discovery, gateway, local, companion, standalone, mode]},
                  {libraries, [broadcast, api, entity, singleton, native, ffi, erlang]}]).
 
 %% A folder of erl/src, or erl/erlang, and the folders that it calls.
 -define(BELOW, #{shim => [],
                  base => [],
                  mirror => [base],
-                 otp => [base, mirror],
-                 discovery => [base, otp],
-                 gateway => [base, otp],
-                 local => [shim, base, mirror, otp, gateway],
-                 companion => [base, mirror, otp, local, discovery, gateway],
-                 standalone => [base, mirror, otp, companion],
-                 mode => [shim, base, mirror, otp, gateway, local, companion],
+                 otp => [base],
+                 global => [base, mirror, otp],
+                 discovery => [base, otp, global],
+                 gateway => [base, otp, global],
+                 local => [shim, base, mirror, otp, global, gateway],
+                 companion => [base, mirror, otp, global, local, discovery, gateway],
+                 standalone => [base, mirror, otp, global, companion],
+                 mode => [shim, base, mirror, otp, global, gateway, local, companion],
                  broadcast => [base],
-                 api => [shim, base, mirror, otp, local, discovery, gateway, companion, mode, broadcast],
+                 api => [shim, base, mirror, otp, global, local, discovery, gateway, companion, mode, broadcast],
                  entity => [base, api],
                  singleton => [base, api, entity],
                  native => [base, companion],
@@ -33,7 +34,7 @@
                  erlang => [base, companion, api]}).
 
 %% Files of the first release stay where they are, so these two count for the folder of their job.
--define(BELONGS_TO, #{remora_link => otp, remora_singleton => singleton}).
+-define(BELONGS_TO, #{remora_link => global, remora_singleton => singleton}).
 
 all() ->
     [each_folder_calls_those_below, no_layer_calls_upwards, nobody_calls_in_a_circle, rules_find_what_they_forbid,
@@ -51,7 +52,7 @@ one_folder_changes_otp(_) ->
     Private = "sys:install|{install,|replace_state|{registrar|global_name_server !|global_lost_connections",
     {Folders, _} = package(),
     ?assertEqual([remora_entity_hook, remora_vm_settings],
-                 [Module || Module <- lists:sort(with_code(Private)), map_get(Module, Folders) =/= otp]).
+                 [Module || Module <- lists:sort(with_code(Private)), not lists:member(map_get(Module, Folders), [otp, global])]).
 
 modes_have_one_behaviour(_) ->
     Callbacks = lists:sort(remora_mode:behaviour_info(callbacks)),

@@ -322,7 +322,7 @@ copy_converges_by_content(Config) ->
 
 stop_undoes_a_waiting_registration(Config) ->
     [A, _, Plain] = Vms = remora_ct:peers(Config),
-    Writer = fun() -> [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= {remora_global, init, 1},
+    Writer = fun() -> [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= {remora_global_writer, init, 1},
                               process_info(Pid, current_function) =:= {current_function, {gen, do_call, 4}}] end,
     Locker = shim_ct:lock_global(Plain),
     Pid = idle(A),

@@ -359,7 +359,7 @@ name_of_a_torn_write_is_not_granted_again(Config) ->
     wait_until(fun() -> rcall(Vm, remora_state, newcomers, []) =:= [] end, ?WAIT),
     Resolve = fun global:random_exit_name/3,
     ByApi = fun(Name) -> remora_registry:register(Name, Rival, random_exit, ?WAIT) end,
-    ByVm = fun(Name) -> remora_global:write({register, Name, Rival, Resolve}, [], infinity) end,
+    ByVm = fun(Name) -> remora_global_writer:write({register, Name, Rival, Resolve}, [], infinity) end,
     Attempt = fun(Write, Pid) ->
         Report = {lost_connection, Node, 1, erlang:unique_integer([monotonic]), 'writer@127.0.0.1'},
         Plant = fun() -> gen_server:call({global_name_server, Node}, {register, Pid, Pid, Resolve}) end,

@@ -84,7 +84,7 @@ init(Companion) ->
     ?MODULE = ets:new(?MODULE, [named_table, {read_concurrency, true}]), % {Scope, Feed}
     self() ! check,
     {ok, #state{companion = Companion, peers = remora_peers:start(?MODULE, Companion),
-                names = remora_global_watch:start(), writer = remora_global:start_link()}}.
+                names = remora_global_watch:start(), writer = remora_global_writer:start_link()}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(unidentified, _From, #state{companion = Companion, peers = Peers} = State) ->
@@ -103,7 +103,7 @@ handle_cast(_Other, State) -> {noreply, State}.
 handle_info({?MODULE, Request}, State) -> {noreply, serve(Request, State)};
 handle_info({remora_global_watch, Event}, #state{names = Before} = State) ->
     {noreply, report_names(remora_global_watch:handle(Event, Before), [], State)};
-handle_info({remora_global, {Of, Id, Name}, Answer}, #state{attachment = Attachment, names = Before} = State) ->
+handle_info({remora_global_writer, {Of, Id, Name}, Answer}, #state{attachment = Attachment, names = Before} = State) ->
     Answers = case Of of
                   Attachment -> [{Id, outcome(Answer)}];
                   _ -> [] % An earlier companion asked for it.
@@ -150,7 +150,7 @@ attach(#state{companion = Companion, attachment = Before, peers = Peers, names =
     end.
 
 serve({request, Id, Request}, #state{attachment = Attachment, writer = Writer} = State) ->
-    remora_global:submit(Writer, {Attachment, Id, element(2, Request)}, Request, any, infinity),
+    remora_global_writer:submit(Writer, {Attachment, Id, element(2, Request)}, Request, any, infinity),
     State;
 serve({probe, Node, ReplyTo}, State) -> _ = spawn(fun() -> probe(Node, ReplyTo) end), State;
 serve({disconnect, Node}, State) -> _ = remora_expulsion:expel(Node), State;

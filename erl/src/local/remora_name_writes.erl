@@ -75,13 +75,13 @@ to_companion(#name_write{action = unregister, name = Name} = Write, Read) ->
 %% The companion does not know this VM's stamps, so they are compared here. It covers the time from its receipt onwards.
 holders(#name_write{name = Name, meant = Meant}, Read) ->
     Pids = lists:usort([Pid || {Pid, _} <- Meant]),
-    case remora_global:is_meant(Read({otp_registration, Name}), Meant) of
+    case remora_global_writer:is_meant(Read({otp_registration, Name}), Meant) of
         true -> Pids;
         false -> lists:delete(Read({otp_holder, Name}), Pids)
     end.
 
 %% @doc The same write for this VM's own `global'.
--spec to_vm(name_write()) -> {ok, remora_global:request()} | {error, badarg}.
+-spec to_vm(name_write()) -> {ok, remora_global_writer:request()} | {error, badarg}.
 to_vm(#name_write{action = unregister, name = Name}) -> {ok, {unregister, Name}};
 to_vm(#name_write{action = Action, name = Name, pid = Pid, policy = Policy}) ->
     case resolver(Policy) of

@@ -51,7 +51,7 @@
                | {hidden, boolean()}
                | {connected, Supervisor :: pid(), SharesGlobal :: boolean()} | live | disconnected
                | {answer, call_id(), Answer :: term()}
-               | {global_answer, pos_integer(), remora_global:answer()}
+               | {global_answer, pos_integer(), remora_global_writer:answer()}
                | {lost, atom(), Key :: term(), pid(), Holder :: pid()}
                | {confirmed, atom(), Key :: term(), pid(), Stamp :: non_neg_integer()}
                | {stamp, non_neg_integer()}
@@ -63,7 +63,7 @@
                 | {reply, From :: term(), {ok, Answer :: term()} | {error, timeout}}
                 | {reply_after_pg, From :: term(), {ok, Answer :: term()}} % Once this VM's `pg' has the stored changes.
                 | {send, [{call_id(), remora_door:request()}]}
-                | {global, pos_integer(), remora_global:request(), [remora_global:registration()],
+                | {global, pos_integer(), remora_global_writer:request(), [remora_global:registration()],
                    remora_time:deadline()}
                 | {again, event()}       % To be handled after the other effects.
                 | ship                   % The event `ship' is wanted after the events that are queued now.

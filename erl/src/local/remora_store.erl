@@ -297,7 +297,7 @@ init([]) ->
     remora_state:set_backlog(false),
     _ = remora_time:send_on_grid(?TICK_MS, tick),
     {Effects, Log} = remora_replication_log:new(remora_rows:stored(), remora_replication_log:limits()),
-    Loaded = #state{log = Log, features = remora_news:features(), global = remora_global:start_link()},
+    Loaded = #state{log = Log, features = remora_news:features(), global = remora_global_writer:start_link()},
     State = use_vm(remora_pg:is_in_use(), carry_out(Effects, [], Loaded)),
     case remora_state:incarnation() of
         {Node, _} -> {ok, publish(remora_mirror:clear(Node, State#state.mirror), State)};
@@ -362,7 +362,7 @@ handle_info({nodedown, Node, Info}, State) ->
 handle_info({mirror, Timer}, #state{mirror = Mirror} = State) ->
     {noreply, publish(remora_mirror:timer(Timer, Mirror), State)};
 handle_info({'EXIT', Line, _}, #state{link = #link{line = Line}} = State) -> {noreply, disconnect(State)};
-handle_info({remora_global, Id, Answer}, State) -> {noreply, step({global_answer, Id, Answer}, State)};
+handle_info({remora_global_writer, Id, Answer}, State) -> {noreply, step({global_answer, Id, Answer}, State)};
 handle_info({'EXIT', Writer, Reason}, #state{global = Global, pg = Pg} = State) when Writer =:= Global; Writer =:= Pg ->
     {stop, Reason, State};
 handle_info(poll_name_news, #state{name_news = Held} = State) ->
@@ -454,7 +454,7 @@ perform({store, Change}, State) ->
     end;
 perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(fun() -> reply(From, Answer) end), State;
 perform({global, Id, Request, Meant, Deadline}, #state{global = Global} = State) ->
-    remora_global:submit(Global, Id, Request, Meant, Deadline),
+    remora_global_writer:submit(Global, Id, Request, Meant, Deadline),
     State;
 perform({reply, From, Answer}, State) ->
     Told = tell([], State), % The event of a write comes before its answer.

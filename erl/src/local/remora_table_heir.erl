@@ -84,11 +84,11 @@ flush_transfers() ->
 %% are released in a process of their own, and only if they have not been registered again by then.
 end_all() ->
     ok = remora_stamps:forget_all(),
-    Names = lists:filtermap(fun remora_global:held/1, remora_rows:global_names()),
+    Names = lists:filtermap(fun remora_global_writer:held/1, remora_rows:global_names()),
     remora_pg:stop(),
     lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),
     Heir = self(),
-    _ = spawn(fun() -> lists:foreach(fun(Name) -> remora_global:release(Name), Heir ! released end, Names) end),
+    _ = spawn(fun() -> lists:foreach(fun(Name) -> remora_global_writer:release(Name), Heir ! released end, Names) end),
     await_releases(length(Names)).
 
 %% It waits for any number of names, but not for a `global' that is stuck.

@@ -135,7 +135,7 @@ rpc(Node, Module, Function, Args, Timeout) -> remora_erpc:call(Node, Module, Fun
 
 %% ---- Names ------------------------------------------------------------------------------------------------------------
 
-write_global(Request, Holders) -> remora_global:write(Request, [{Pid, any} || Pid <- Holders], infinity).
+write_global(Request, Holders) -> remora_global_writer:write(Request, [{Pid, any} || Pid <- Holders], infinity).
 
 %% A holder that registered with `global' directly becomes readable here, too.
 registered(Answer, Name, #state{names = Names} = S) ->
