@@ -6,6 +6,7 @@
 -include_lib("stdlib/include/assert.hrl").
 -export([all/0, each_folder_calls_those_below/1, no_layer_calls_upwards/1, nobody_calls_in_a_circle/1,
          rules_find_what_they_forbid/1, one_module_reads_proc/1, one_folder_changes_otp/1,
+         one_module_knows_global/1, one_module_closes_connections/1,
          modes_have_one_behaviour/1, libraries_ask_for_no_mode/1]).
 
 %% From the bottom up.
@@ -38,7 +39,8 @@
 
 all() ->
     [each_folder_calls_those_below, no_layer_calls_upwards, nobody_calls_in_a_circle, rules_find_what_they_forbid,
-     one_module_reads_proc, one_folder_changes_otp, modes_have_one_behaviour, libraries_ask_for_no_mode].
+     one_module_reads_proc, one_folder_changes_otp, one_module_knows_global,
+     one_module_closes_connections, modes_have_one_behaviour, libraries_ask_for_no_mode].
 
 no_layer_calls_upwards(_) ->
     {Folders, Calls} = package(),
@@ -51,8 +53,15 @@ no_layer_calls_upwards(_) ->
 one_folder_changes_otp(_) ->
     Private = "sys:install|{install,|replace_state|{registrar|global_name_server !|global_lost_connections",
     {Folders, _} = package(),
-    ?assertEqual([remora_entity_hook, remora_vm_settings],
-                 [Module || Module <- lists:sort(with_code(Private)), not lists:member(map_get(Module, Folders), [otp, global])]).
+    ?assertEqual([remora_entity_hook, remora_global, remora_vm_settings],
+                 [Module || Module <- lists:sort(with_code(Private)), map_get(Module, Folders) =/= otp]).
+
+one_module_knows_global(_) ->
+    Private = "global_name_server|\\bglobal_(names|pid_names|locks|lost_connections)\\b(?![/(])",
+    ?assertEqual([remora_global], with_code(Private)).
+
+one_module_closes_connections(_) ->
+    ?assertEqual([remora_connection], with_code("disconnect_node\\b|exit.*(Controller|Sender)")).
 
 modes_have_one_behaviour(_) ->
     Callbacks = lists:sort(remora_mode:behaviour_info(callbacks)),

@@ -472,15 +472,15 @@ sidecar_changes_its_visibility(Config) ->
 resumed_vm_keeps_no_foreign_companion(Config) ->
     [A, B, _] = remora_ct:peers(Config),
     ok = rcall(A, remora_registry, register, [printer, idle(A), random_exit, ?WAIT]),
-    {_, Yield, _, _} = lists:keyfind(remora_global_yield, 1, rcall(A, supervisor, which_children, [remora_sup])),
     Listener = listen(A, fun() -> net_kernel:monitor_nodes(true, [{node_type, hidden}]) end),
     Foreign = companion(B),
     wait_until(fun() ->
                    ok = rcall(A, sys, suspend, [remora_beat]),
-                   [rcall(A, erlang, send, [Yield, {nodedown, Node}]) || Node <- [Foreign, companion(A)]],
+                   {ok, View} = rcall(A, remora_global, view, [?WAIT]),
+                   ok = rcall(A, remora_join_server, set_view, [View#{lost := [Foreign, companion(A)]}]),
                    timer:sleep(2_000), % A shorter pause is no hang.
                    ok = rcall(A, sys, resume, [remora_beat]),
-                   _ = rcall(A, sys, get_state, [Yield, infinity]),
+                   remora_time:await(fun() -> heard(A, Listener) =/= [] end, 500),
                    heard(A, Listener) =/= []
                end, ?WAIT),
     await(A, erlang, nodes, [hidden], [companion(A)]),

@@ -118,7 +118,7 @@ default_expels_nobody(Config) ->
     Watchers = [{Each, watch_nodes(Each)} || Each <- [Vm, Other, Hung, New]],
     remora_ct:freeze(Hung),
     [await_death(Each, Hung) || Each <- [Vm, Other]],
-    Tracer = trace(Vm, remora_global_joins, [send]),
+    Tracer = trace(Vm, remora_join_server, [send]),
     connect(New, Vm),
     %% Under `blocking', the first of these reports would have expelled the hung VM.
     wait_until(fun() -> count_reports_of_join(Vm, Tracer, New) >= 10 end, ?WAIT),

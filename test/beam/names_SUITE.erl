@@ -11,7 +11,9 @@ cases() ->
      silent_host_is_not_waited_for, begun_handshake_is_waited_for, slow_source_is_waited_for,
      outsider_is_not_waited_for, slow_resolver_decides,
      running_holder_outlives_a_late_newcomer, first_node_does_not_yield_to_a_plain_newcomer,
-     early_name_keeps_its_policy, early_name_ignores_an_outsider, early_names_end_with_the_first_join,
+     early_name_keeps_its_policy, early_name_ignores_an_outsider, later_partition_is_left_to_the_policy,
+     running_holder_outlives_newcomers_that_have_met, running_holder_outlives_a_newcomer_between,
+     slow_stranger_joins_an_early_vm, early_vm_settles_beside_a_settled_one,
      stalled_holder_outlives_a_restarted_peer].
 
 peers() -> shim_ct:peers(?MODULE, 2).
@@ -30,7 +32,7 @@ only_writers_take_the_lock(Config) ->
     Tracers = [{Each, run(Each, fun trace_locks/0)} || Each <- Vms],
     Write = fun(N) ->
                 yes = global:register_name(N, spawn(timer, sleep, [100])),
-                rpc:abcast([Node, Other], remora_global_repair, {doubted_rows, [Node]})
+                rpc:abcast([Node, Other], remora_global_audit, {doubted_rows, [Node]})
             end,
     remora_ct:run(Vm, fun() -> lists:foreach(Write, lists:seq(1, 2_000)) end, 3 * ?WAIT),
     [?assertEqual([], rcall(Each, shimnode, heard, [Tracer])) || {Each, Tracer} <- Tracers].
@@ -121,7 +123,7 @@ lone_node_waits_for_nobody(Config) ->
     Vm = peer(1, Config),
     [shim_ct:with(Vm, Options, fun() ->
          hold(Vm, alone),
-         ?assertEqual(done, rcall(Vm, remora_state, name_sync, []))
+         ?assert(rcall(Vm, remora_state, has_cluster_names, []))
      end) || Options <- [#{}, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}]].
 
 %% The suite's epmd listens on all addresses, so this test has its own.
@@ -178,7 +180,7 @@ outsider_is_not_waited_for(Config) ->
         [shim_ct:with(Vm, #{discovery => #{sources => [{nodes, [Node]}], side => Side}}, fun() ->
              wait_until(fun() ->
                             ok = rcall(Vm, ?MODULE, try_name, [feed, 20_000]),
-                            rcall(Vm, remora_state, name_sync, []) =:= done
+                            rcall(Vm, remora_state, has_cluster_names, [])
                         end, 20_000)
          end) || Side <- [companion, both]]
     after
@@ -240,25 +242,97 @@ early_name_ignores_an_outsider(Config) ->
             connect(Vm, Outsider),
             timer:sleep(2_500)
         end),
-        Asked = fun() -> maps:values(element(3, rcall(Vm, sys, get_state, [remora_early_names]))) end,
-        wait_until(fun() -> Asked() =:= [asked] end, ?WAIT),
+        ?assertEqual([], rcall(Outsider, remora_global, known_nodes, [])),
+        _ = rcall(Vm, sys, get_state, [remora_join_server]),
         ?assert(is_alive(Vm, Holder))
     after
         remora_ct:stop(Outsider)
     end.
 
-%% A later partition is left to the policy, although the smaller node is the newer one.
-early_names_end_with_the_first_join(Config) ->
+%% The smaller node is the newer one, and was early when it lost the other.
+later_partition_is_left_to_the_policy(Config) ->
     [New, Old] = Vms = lists:sort(fun(#{node := A}, #{node := B}) -> A < B end, remora_ct:peers(Config)),
     hold_early(New, first, random_exit),
     shim_ct:await_global(Vms),
-    wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT),
     ok = rcall(Old, erlang, apply, [fun() -> lists:foreach(fun remora_link:disconnect/1, nodes()) end, []]),
     wait_until(fun() -> rcall(Old, remora_global, known_nodes, []) =:= [] end, ?WAIT),
+    wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT),
     Holder = hold(New, feed),
     hold_plainly(Old, feed),
     shim_ct:await_global(Vms),
     await_holder(Old, feed, Holder).
+
+%% The newcomers have joined each other, and the one without the name meets the running holder. OTP
+%% would keep the holder on the smaller node. A crash of the server must not end the protection.
+running_holder_outlives_newcomers_that_have_met(Config) ->
+    [First, Second] = remora_ct:peers(Config),
+    [with_vm(Config, "zz", fun(Old) ->
+         Holder = hold_plainly(Old, feed),
+         [start_early(Each) || Each <- [First, Second]],
+         shim_ct:await_global([First, Second]),
+         Rival = hold(First, feed),
+         Free = hold(First, free),
+         true = run(First, fun() -> exit(whereis(remora_join_server), kill) end),
+         meet(How, Second, Old),
+         assert_gives_way(First, Rival, Old, Holder, [Second]),
+         await_holder(Old, free, Free)
+     end) || How <- [vm] ++ [companion || shim_ct:is_visible(Second)]].
+
+%% The newcomer between has no names when it connects to the early VM, and gets them before it joins.
+running_holder_outlives_a_newcomer_between(Config) ->
+    [Early, Between] = remora_ct:peers(Config),
+    with_vm(Config, "zz", fun(Old) ->
+        Holder = hold_plainly(Old, feed),
+        Rival = hold_early(Early, feed, random_exit),
+        Locker = shim_ct:lock_global(Early),
+        connect(Between, Early),
+        connect(Between, Old),
+        await_holder(Between, feed, Holder),
+        ok = rcall(Early, shimnode, kill, [[Locker]]),
+        assert_gives_way(Early, Rival, Old, Holder, [Between])
+    end).
+
+%% The comparison takes longer than a name server waits, so the first attempts to join are refused.
+slow_stranger_joins_an_early_vm(Config) ->
+    Early = peer(1, Config),
+    with_vm(Config, "zz", fun(Old) ->
+        Holder = hold_plainly(Old, feed),
+        Rival = hold_early(Early, feed, random_exit),
+        {module, _} = rcall(Old, ?MODULE, answer_slowly, []),
+        connect(Early, Old),
+        assert_gives_way(Early, Rival, Old, Holder, [])
+    end).
+
+answer_slowly() ->
+    Source = ["-module(remora_state).", "-export([early_names/0]).",
+              "early_names() -> timer:sleep(2000), joined."],
+    Forms = [Form || Line <- Source, {ok, Tokens, _} <- [erl_scan:string(Line)],
+                     {ok, Form} <- [erl_parse:parse_form(Tokens)]],
+    {ok, Module, Beam} = compile:forms(Forms),
+    code:load_binary(Module, "", Beam).
+
+early_vm_settles_beside_a_settled_one(Config) ->
+    [New, Old] = Vms = remora_ct:peers(Config),
+    [hold_early(Vm, Name, random_exit) || {Vm, Name} <- [{New, new}, {Old, old}]],
+    shim_ct:await_global(Vms),
+    [?assertMatch({since, _}, rcall(Vm, remora_state, early_names, [])) || Vm <- Vms],
+    ok = rcall(Old, remora_state, set_early_names, [joined]),
+    shim_ct:stop(New),
+    hold_early(New, new_again, random_exit),
+    wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT).
+
+with_vm(Config, Name, Test) ->
+    Vm = shim_ct:start_vm(Config, Name, shim_ct:peer_opts(?MODULE)),
+    try Test(Vm)
+    after
+        remora_ct:stop(Vm),
+        end_per_testcase(round, Config)
+    end.
+
+assert_gives_way(New, Rival, Old, Holder, Others) ->
+    shim_ct:await_global([Old, New | Others]),
+    [await_holder(Each, feed, Holder) || Each <- [Old, New | Others]],
+    ?assertEqual({true, false}, {is_alive(Old, Holder), is_alive(New, Rival)}).
 
 %% The stalled VM finds the old connection closed when it resumes, as it would after a long hang, and
 %% dials that node to ask for its names.
@@ -283,8 +357,11 @@ stalled_holder_outlives_a_restarted_peer(Config) ->
         remora_ct:stop(New)
     end.
 
+start_early(Vm) ->
+    {ok, _} = shim_ct:start(Vm, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}).
+
 hold_early(Vm, Name, Policy) ->
-    {ok, _} = shim_ct:start(Vm, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}),
+    start_early(Vm),
     [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
     ok = rcall(Vm, remora_registry, register, [Name, Pid, Policy, ?WAIT]),
     Pid.

@@ -47,7 +47,7 @@ replaced_holder_is_on_another_vm(Config) ->
 %% Afterwards remora writes through the VM, because the companion lacks one of these.
 reconnect(Nodes) ->
     lists:foreach(fun net_kernel:connect_node/1, Nodes),
-    sys:get_state(remora_global_repair).
+    sys:get_state(remora_global_audit).
 
 ways_to_release() ->
     [{remora_registry, unregister}, {remora_registry, re_register},
@@ -191,7 +191,7 @@ busy_locker_keeps_the_companion(Config) ->
     shim_ct:await_global([Vm, Plain]).
 
 count_looks_at_locker(Vm, Tracer) ->
-    length([Timer || {trace, _, 'receive', {timeout, Timer, remora_global_haste}}
+    length([Timer || {trace, _, 'receive', {timeout, Timer, {remora_global_repairs, _}}}
                          <- rcall(Vm, shimnode, heard, [Tracer])]).
 
 %% The first request opens the connection, as does one that was meant for the previous connection.

@@ -37,8 +37,7 @@ start_order(Config) ->
         wait_until(fun() -> lists:member(Companion, rcall(Other, erlang, nodes, [])) end, 5_000),
         Children = [Id || {Id, Pid, _, _} <- lists:reverse(rcall(Vm, supervisor, which_children, [remora_sup])), is_pid(Pid)],
         ?assertEqual([remora_local_sup, remora_port, remora_beat, remora_server, remora_discovery, remora_fences,
-                      remora_together, remora_expulsion, remora_global_joins, remora_global_repair, remora_global_yield,
-                      remora_early_names],
+                      remora_together, remora_expulsion, remora_global_audit],
                      Children)
     end),
     %% Nothing is left, and nobody lost a third node by it.

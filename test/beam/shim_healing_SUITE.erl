@@ -113,9 +113,9 @@ restarted_repair_finds_a_lost_name(Config) ->
     [Vm, Holder, _] = remora_ct:peers(Config),
     [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
     ok = rcall(Holder, remora_registry, register, [unseen, Pid, random_exit, ?WAIT]),
-    ok = rcall(Vm, supervisor, terminate_child, [remora_sup, remora_global_repair]),
+    ok = rcall(Vm, supervisor, terminate_child, [remora_sup, remora_global_audit]),
     ?assertEqual(undefined, plant(Vm, {unregister, unseen})),
-    {ok, _} = rcall(Vm, supervisor, restart_child, [remora_sup, remora_global_repair]),
+    {ok, _} = rcall(Vm, supervisor, restart_child, [remora_sup, remora_global_audit]),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [unseen]) =:= Pid end, ?WAIT),
     ok = rcall(Holder, shimnode, kill, [[Pid]]).
 
@@ -287,7 +287,7 @@ join_again(Config, Prepare) ->
         sys:replace_state(global_name_server, fun(State) ->
             [Locker, _Registrar] = lists:filter(fun erlang:is_pid/1, tuple_to_list(State)),
             Locker ! {remove_from_known, Node},
-            setelement(3, State, maps:remove(Node, remora_global_parting:known_in(State)))
+            setelement(3, State, maps:remove(Node, element(3, State)))
         end)
     end),
     report_reconnect(Vm, Node),
@@ -459,8 +459,8 @@ plant(Vm, Change) ->
 %% Returns once the events have been handled.
 report_reconnect(Vm, Node) ->
     run(Vm, fun() ->
-        [remora_global_repair ! {Event, Node} || Event <- [nodedown, nodeup]],
-        sys:get_state(remora_global_repair, ?WAIT)
+        [remora_global_audit ! {Event, Node} || Event <- [nodedown, nodeup]],
+        sys:get_state(remora_global_audit, ?WAIT)
     end).
 
 hung_vm_is_not_ready_and_the_others_are(Config) ->

@@ -1,5 +1,5 @@
 /* names.pml: whatever ends or replaces a registration reaches every node that the registration reached
- * (cnode/global/coverage.hpp, cnode/global/recall.hpp and erl/src/otp/remora_global_recall.erl).
+ * (cnode/global/coverage.hpp, cnode/global/recall.hpp and erl/src/global/remora_global_recall.erl).
  *
  * A VM writes one name, itself or through its companion. Each of the two can lose a peer that the other keeps. A row is the
  * number of its holder. Writes and joins hold the lock, so each is one step. The VM's recall does not, and two things are

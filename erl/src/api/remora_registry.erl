@@ -55,8 +55,8 @@ register(Name, Pid, Policy, Timeout) when is_pid(Pid) ->
 register(_, _, _, _) -> {error, badarg}.
 
 write_in_sync({_, Name, _, _} = Write, Deadline) ->
-    case remora_name_sync:await([Name], Deadline) of
-        ok -> remora_early_names:grant(fun() -> remora_store:write(Write, remora_time:left(Deadline)) end);
+    case remora_join_server:await_names([Name], Deadline) of
+        ok -> remora_store:write(Write, remora_time:left(Deadline));
         {error, timeout} = Late -> Late
     end.
 
@@ -90,8 +90,8 @@ register_many(Pairs, Timeout) ->
 register_all(Pairs, TimeoutOfPart) ->
     Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
     Names = [Name || {_, Name, _, _} <- Writes],
-    Answers = case remora_name_sync:await(Names, remora_time:deadline(TimeoutOfPart())) of
-                  ok -> remora_early_names:grant(fun() -> (remora_mode:current()):register_all(Writes, TimeoutOfPart) end);
+    Answers = case remora_join_server:await_names(Names, remora_time:deadline(TimeoutOfPart())) of
+                  ok -> (remora_mode:current()):register_all(Writes, TimeoutOfPart);
                   {error, timeout} = Late -> [Late || _ <- Writes]
               end,
     in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).

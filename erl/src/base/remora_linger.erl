@@ -83,7 +83,8 @@ terminate(shutdown, {remora, Server}) ->
     after ?MOMENT_MS -> ok
     end;
 terminate(shutdown, {vm, Server}) ->
-    lists:foreach(fun close/1, flush(vm, Server));
+    %% A VM does not exit while a socket has unsent data.
+    lists:foreach(fun(Node) -> remora_connection:close(node(), Node, at_once) end, flush(vm, Server));
 terminate(_Reason, _State) ->
     ok.
 
@@ -100,10 +101,3 @@ call(Server, Request) ->
     try gen_server:call(Server, Request, infinity)
     catch exit:{_, {gen_server, call, _}} -> gone
     end.
-
-%% A VM does not exit while a socket has unsent data.
--spec close(node()) -> ok.
-close(Node) ->
-    Controllers = erlang:system_info(dist_ctrl),
-    _ = [exit(Controller, kill) || {Peer, Controller} <- Controllers, Peer =:= Node],
-    ok.

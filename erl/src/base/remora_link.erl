@@ -9,7 +9,6 @@
 -define(ANY_IPV6, {0, 0, 0, 0, 0, 0, 0, 0}).
 -define(ASK_MS, 2_000). % each question to epmd or the port
 -define(PROXY_MS, 500). % A proxy has this long to close a connection that it does not pass on.
--define(CLOSE_MS, 200). % Each attempt to close a connection has this long.
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
 %% (remora_cluster:connect_error()).
@@ -153,11 +152,10 @@ listener() ->
 disconnect(Node) ->
     case lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)) of
         {Node, _Controller} = Connection ->
-            ClosesSoon = fun() -> closes_soon(Connection) end,
-            case lists:member(Node, nodes(visible)) andalso remora_global_parting:ask_to_close(Node, ClosesSoon) of
-                true -> ok;
-                false -> close(Connection, [disconnect, kill])
-            end;
+            ClosesSoon = fun() -> remora_connection:is_closed_soon(node(), Connection) end,
+            IsClosed = lists:member(Node, nodes(visible)) andalso remora_global:ask_to_close(Node, ClosesSoon),
+            _ = [remora_connection:close(node(), Node, gently) || not IsClosed],
+            ok;
         false -> {error, not_connected}
     end.
 
@@ -168,19 +166,3 @@ down_reason(Info) ->
         {_, Reason} when is_atom(Reason) -> Reason;
         _ -> connection_closed
     end.
-
-%% erlang:disconnect_node/1 could hit a later connection. It also blocks net_kernel for as long as a
-%% TLS sender waits for a hung node, and only `kill' ends such a sender.
-close({_Node, Controller} = Connection, [Reason | Harsher]) ->
-    true = exit(Controller, Reason),
-    case closes_soon(Connection) of
-        true -> ok;
-        false -> close(Connection, Harsher)
-    end;
-close(_Connection, []) ->
-    ok.
-
-closes_soon(Connection) ->
-    IsClosed = fun() -> not lists:member(Connection, erlang:system_info(dist_ctrl)) end,
-    ok = remora_time:await(IsClosed, ?CLOSE_MS),
-    IsClosed().

@@ -35,7 +35,8 @@
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([names_in_doubt_until/0, set_names_in_doubt_until/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
--export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1, early_names/0, set_early_names/1]).
+-export([first_round/0, set_first_round/1, early_names/0, set_early_names/1, name_doubts/0, set_name_doubts/1]).
+-export([has_cluster_names/0, set_has_cluster_names/0, dialled_companion/0, set_dialled_companion/1]).
 -export([companion_always_dials/0, set_companion_always_dials/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0, has_stopped/0]).
 -export([subscriptions/1, set_subscriptions/2]).
@@ -64,6 +65,7 @@
 -define(CALL_TIMEOUT, 12).
 
 -define(MODE, remora_state_mode).
+-define(DIALLED, remora_state_dialled_companion).
 -define(SHARES_GLOBAL, remora_state_shares_global).
 
 -define(DOWN, 0).
@@ -321,12 +323,26 @@ shares_global() -> persistent_term:get(?SHARES_GLOBAL, false).
 -spec set_shares_global(boolean()) -> ok.
 set_shares_global(Shares) -> persistent_term:put(?SHARES_GLOBAL, Shares).
 
-%% @doc When the first registration began to wait for the cluster's names (remora_name_sync).
--spec name_sync() -> not_begun | {since, Ms :: integer()} | done.
-name_sync() -> info(name_sync, not_begun).
+%% @doc Whether registrations have stopped waiting for the cluster's names (remora_join_core).
+-spec has_cluster_names() -> boolean().
+has_cluster_names() -> info(has_cluster_names, false).
 
--spec set_name_sync({since, integer()} | done) -> ok.
-set_name_sync(State) -> set_info(name_sync, State).
+-spec set_has_cluster_names() -> ok.
+set_has_cluster_names() -> set_info(has_cluster_names, true).
+
+%% @doc The names that may have to give way at a join, although this VM is not early.
+-spec name_doubts() -> map().
+name_doubts() -> info(name_doubts, #{}).
+
+-spec set_name_doubts(map()) -> ok.
+set_name_doubts(Doubts) -> set_info(name_doubts, Doubts).
+
+%% @doc It is set before this VM connects to its companion, because `global' may hear of that node at once.
+-spec dialled_companion() -> node().
+dialled_companion() -> persistent_term:get(?DIALLED, none).
+
+-spec set_dialled_companion(node()) -> ok.
+set_dialled_companion(Node) -> persistent_term:put(?DIALLED, Node).
 
 %% @doc Whether discovery has yet to look for the other nodes for the first time.
 -spec first_round() -> none | running | over.
@@ -335,7 +351,8 @@ first_round() -> info(first_round, none).
 -spec set_first_round(running | over) -> ok.
 set_first_round(State) -> set_info(first_round, State).
 
-%% @doc When this VM first registered a name without having joined another node, in the system's time. Other VMs ask this.
+%% @doc When this VM first registered a name, in the system's time, for as long as it is early (remora_join_core).
+%% Other VMs ask this, also those of other releases.
 -spec early_names() -> none | {since, Ms :: integer()} | joined.
 early_names() -> info(early_names, none).
 

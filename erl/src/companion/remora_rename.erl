@@ -67,6 +67,6 @@ close_if_silent(Peer, Name) ->
     try lists:member(Name, erpc:call(Peer, erlang, nodes, [connected], ?ASK_MS))
             andalso erpc:call(Peer, gen_server, call, Probe, ?ASK_MS)
     catch
-        exit:{exception, {timeout, _}} -> erpc:cast(Peer, erlang, disconnect_node, [Name]);
+        exit:{exception, {timeout, _}} -> remora_connection:close(Peer, Name, gently);
         _:_ -> false % It is lost, or is a native node.
     end.

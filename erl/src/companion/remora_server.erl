@@ -126,7 +126,7 @@ connect(#state{options = Options} = State) ->
 
 connect_node(#state{options = #{start_timeout := Timeout} = Options} = State) ->
     Node = node_of(Options),
-    ok = remora_global_guard:set_companion(Node),
+    ok = remora_state:set_dialled_companion(Node),
     Deadline = remora_time:deadline(Timeout),
     case reach(Node, Deadline, Timeout) of
         {ok, Line} ->

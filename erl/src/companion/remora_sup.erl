@@ -7,7 +7,7 @@
 %%% One companion belongs to one VM, as epmd and net_kernel do; a second start is `{error, {already_started, Pid}}'.
 %%%
 %%%   remora_local_sup   what needs no companion: remora_store, which writes the tables; remora_subscribers;
-%%%                      remora_broadcast_server; and remora_runner, which runs what processes of other VMs call here together
+%%%                      remora_broadcast_server; remora_join_server; and remora_runner, which runs what processes of other VMs call here together
 %%%   remora_port        the program; none when it is managed elsewhere, and remora_standalone on a VM without a name
 %%%   remora_beat        says to the companion who this VM is, and that it does not hang; notices when the companion does
 %%%   remora_server      the connection
@@ -15,10 +15,7 @@
 %%%   remora_fences      stands for names of native scopes that are won by an election
 %%%   remora_together    campaigns for being the first of the VMs that start together
 %%%   remora_expulsion   disconnects the cluster from the members that the companion expels
-%%%   remora_global_joins    tells the companion which joins of this VM's `global' wait
-%%%   remora_global_repair   has the companion compare this VM's `global' with the holders of its names
-%%%   remora_global_yield    gives up the global names that others took while this VM hung
-%%%   remora_early_names     gives up those that were in use when this VM took them before its first join
+%%%   remora_global_audit    has the companion compare this VM's `global' with the holders of its names
 %%%
 %%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection
 %%% leaves the program running.
@@ -164,7 +161,7 @@ init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTim
     ok = remora_farewell:install(maps:get(drain_timeout, Options), Ordered),
     ok = remora_main_watch:start(Ordered),
     ok = remora_postgres:set_program(maps:get(binary, Given, search)),
-    ok = remora_global_guard:install(self()),
+    ok = remora_global_repairs:install(),
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
     {ok, {#{strategy => rest_for_one, intensity => Restarts, period => Seconds}, []}}.
 
@@ -177,7 +174,8 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
                #{binary := {managed_elsewhere, _}} -> sidecar;
                #{} -> program
            end,
-    [#{id => remora_local_sup, start => {remora_local_sup, start_link, [Intensity]}, type => supervisor},
+    Joins = #{has_just_resumed => fun remora_beat:has_just_resumed/0, await_replica => fun remora_write:await_replica/1},
+    [#{id => remora_local_sup, start => {remora_local_sup, start_link, [Intensity, Joins]}, type => supervisor},
      (remora_rename:child_spec(Companion, Companion, Given, Options))#{shutdown => 10_000},
      #{id => remora_beat, start => {remora_beat, start_link, [Kind]}},
      remora_rename:child_spec(remora_server, remora_server, Given, Options),
@@ -185,7 +183,4 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
      #{id => remora_fences, start => {remora_fences, start_link, []}},
      #{id => remora_together, start => {remora_together, start_link, []}},
      #{id => remora_expulsion, start => {remora_expulsion, start_link, []}},
-     #{id => remora_global_joins, start => {remora_global_joins, start_link, []}},
-     #{id => remora_global_repair, start => {remora_global_repair, start_link, []}},
-     #{id => remora_global_yield, start => {remora_global_yield, start_link, [fun remora_beat:has_just_resumed/0]}},
-     #{id => remora_early_names, start => {remora_early_names, start_link, []}}].
+     #{id => remora_global_audit, start => {remora_global_audit, start_link, []}}].

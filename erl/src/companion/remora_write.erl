@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_write).
 
--export([ask/1, ask/2, ask/3, within/1]).
+-export([ask/1, ask/2, ask/3, within/1, await_replica/1]).
 
 %% @doc An operation of remora_shim that is given this makes an ask/2.
 -spec within(timeout()) -> fun((remora_door:request()) -> remora_store:answer()).
@@ -25,3 +25,7 @@ ask(Request, Progress, Timeout) ->
             {ok, Answer};
         Failed -> Failed
     end.
+
+%% @doc Returns whether the tables have what the companion had when it was called.
+-spec await_replica(timeout()) -> boolean().
+await_replica(Timeout) -> element(1, ask(remora_door:hello(), Timeout)) =:= ok.

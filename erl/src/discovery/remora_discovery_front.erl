@@ -263,7 +263,7 @@ news(News, State) ->
 
 watch_first_round(Ref) ->
     Front = self(),
-    Watch = fun() -> Front ! {hosts_have_answered, Ref, remora_first_round:await_answering_hosts()} end,
+    Watch = fun() -> Front ! {hosts_have_answered, Ref, remora_join_server:await_answering_hosts()} end,
     case {remora_state:first_round(), remora_state:discovery()} of
         {running, running} -> _ = spawn_link(Watch), ok;
         _ -> ok

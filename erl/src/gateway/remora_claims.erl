@@ -95,7 +95,7 @@ ask_plain_node(Holder, Which, Digest, Nodes) ->
                          all -> Rows;
                          Names -> [Row || {Name, _, _} = Row <- Rows, lists:member(Name, Names)]
                      end,
-            case call(Holder, gen_server, call, [global_name_server, get_known]) of
+            case hd(remora_global:known_on_vms([Holder], ?ASK_MS)) of
                 {ok, Known} -> listing(remora_own_names:as_held(Wanted), passive, Known, Digest, Nodes);
                 Failure -> answer(Failure)
             end;

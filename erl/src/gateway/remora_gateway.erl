@@ -127,8 +127,7 @@ handle_info(Message, #state{peers = Before} = State) ->
     {noreply, State#state{peers = Peers}}.
 
 -spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, #state{names = Names}) ->
-    remora_global_watch:stop(Names),
+terminate(_Reason, _State) ->
     lists:foreach(fun({_, Feed}) -> remora_pg_feed:stop(Feed) end, ets:tab2list(?MODULE)).
 
 -spec format_status(gen_server:format_status()) -> gen_server:format_status().

@@ -1,8 +1,8 @@
 %%% @doc Disconnects the cluster from a member that this VM's companion has expelled.
 %%%
 %%% All nodes must follow, because one that still waits for the member can hold the lock of
-%%% `global' on the others. A VM with remora first asks its own companion, which refuses for a member
-%%% that is alive and under `expel => never'.
+%%% `global' on the others. A VM with remora first asks its own companion, which refuses for a
+%%% member that is alive and under `expel => never'.
 %%% @private
 -module(remora_expulsion).
 -behaviour(gen_server).
@@ -13,6 +13,7 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(CALL_MS, 2_000).
+-define(NOTICE_MS, 500).
 -define(DIAL_MS, 250).
 -define(DIAL_LOOKS, 12).
 
@@ -74,19 +75,16 @@ pass_on(Peer, Node) ->
         _ -> ok
     end.
 
-%% A native node has no controllers.
+%% A native node has no controllers. A full connection blocks the request to part.
 disconnect_plain(Peer, Node) ->
-    Controllers = case call(Peer, erlang, system_info, [dist_ctrl]) of
-                      {ok, All} when is_list(All) -> All;
-                      _ -> []
-                  end,
-    case lists:keyfind(Node, 1, Controllers) of
-        {Node, Controller} ->
-            ok = remora_global_parting:ask_to_part(Peer, Node),
+    Answer = call(Peer, erlang, system_info, [dist_ctrl]),
+    case [Node || {ok, [_ | _] = All} <- [Answer], lists:keymember(Node, 1, All)] of
+        [Node] ->
+            ok = remora_global:ask_to_part(Peer, Node, ?NOTICE_MS),
             timer:sleep(?DIAL_MS),
-            _ = call(Peer, erlang, exit, [Controller, kill]), % A full connection blocks the request.
+            _ = remora_connection:close(Peer, Node, at_once),
             end_dials(Peer, Node, none, ?DIAL_LOOKS);
-        false ->
+        [] ->
             ok
     end.
 

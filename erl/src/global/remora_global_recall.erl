@@ -1,4 +1,4 @@
-%%% @doc Removes a released name from the nodes that are connected to this VM and have not joined it.
+%%% @doc Removes a released name from the connected nodes that have not joined this VM.
 %%%
 %%% A write reaches only members, and a node drops this VM's rows only with its connection. But a
 %%% node that gets a row from the companion, or just as it is dropped, connects to monitor the
@@ -8,29 +8,29 @@
 %%% @private
 -module(remora_global_recall).
 
--export([before_request/2, connected/1]).
+-export([note/2]).
 
 -define(CALL_MS, 5_000).
 -define(RETRY_MS, 10).
 
 %% @doc It runs in the name server, so it waits for nothing.
--spec before_request(Request :: term(), Known :: map()) -> ok.
-before_request({unregister, Name}, Known) -> before_write(Name, undefined, Known);
-before_request({register, Name, Pid, _Resolver}, Known) -> before_write(Name, Pid, Known);
-before_request(_Other, _Known) -> ok.
-
--spec connected(node()) -> ok.
-connected(Node) ->
-    _ = spawn(fun() -> recall_all(Node, remora_time:deadline(?CALL_MS)) end),
+-spec note(remora_global:event(), remora_global:view()) -> ok.
+note({write, Name, Successor}, #{joined := Joined} = View) ->
+    case remora_global:rows([node()], [Name]) of
+        [{_, Pid, _}] when Pid =/= Successor -> recall(Name, Pid, nodes() -- Joined, View);
+        _ -> ok
+    end;
+note({nodeup, Node}, _View) ->
+    _ = [spawn(fun() -> recall_all(Node, remora_time:deadline(?CALL_MS)) end)
+         || remora_own_names:has_released_any()],
+    ok;
+note(_Event, _View) ->
     ok.
 
 recall_all(Node, Deadline) ->
-    Rows = case remora_own_names:has_released_any() of
-               true -> rows_on(Node, Deadline);
-               false -> []
-           end,
     Recall = fun({Name, Pid, _}) -> spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end) end,
-    lists:foreach(Recall, lists:filter(fun remora_own_names:is_released/1, Rows)).
+    Released = lists:filter(fun remora_own_names:is_released/1, rows_on(Node, Deadline)),
+    lists:foreach(Recall, Released).
 
 rows_on(Node, Deadline) ->
     case ask(Node, ets, select, remora_global:select_arguments([node()]), Deadline) of
@@ -45,23 +45,16 @@ rows_on_native_node(Node, Deadline) ->
         _ -> []
     end.
 
-before_write(Name, Successor, Known) ->
-    case remora_global:rows([node()], [Name]) of
-        [{_, Pid, _}] when Pid =/= Successor ->
-            recall(Name, Pid, [Node || Node <- nodes(), not is_map_key(Node, Known)], Known);
-        _ ->
-            ok
-    end.
-
 %% A node that may begin a join at any moment is locked first, and asked afterwards.
-recall(_Name, _Pid, [], _Known) ->
+recall(_Name, _Pid, [], _View) ->
     ok;
-recall(Name, Pid, Unjoined, Known) ->
+recall(Name, Pid, Unjoined, #{pending := Pending, closing := Closing}) ->
     Deadline = remora_time:deadline(?CALL_MS),
-    Start = fun(Node) when is_map_key({pending, Node}, Known); is_map_key({removing, Node}, Known) ->
-                    spawn(fun() -> lock_and_delete(Node, Name, Pid, Deadline) end);
-               (Node) ->
-                    spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end)
+    Start = fun(Node) ->
+                    case lists:member(Node, Pending ++ Closing) of
+                        true -> spawn(fun() -> lock_and_delete(Node, Name, Pid, Deadline) end);
+                        false -> spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end)
+                    end
             end,
     _ = spawn(fun() -> lists:foreach(Start, monitoring(Pid, Unjoined)) end),
     ok.
@@ -85,10 +78,8 @@ lock_and_delete(Node, Name, Pid, Deadline) ->
     Lock = {global, {?MODULE, node()}},
     case global:set_lock(Lock, remora_global:connected([Node]), 0) of
         true ->
-            ok = case is_stale_on(Node, Name, Pid, Deadline) of
-                     true -> remora_global:delete_on(remora_global:connected([Node]), Name, ?CALL_MS);
-                     false -> ok
-                 end,
+            _ = [remora_global:delete_on(remora_global:connected([Node]), Name, ?CALL_MS)
+                 || is_stale_on(Node, Name, Pid, Deadline)],
             true = global:del_lock(Lock, remora_global:connected([Node])),
             ok;
         false ->

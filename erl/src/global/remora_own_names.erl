@@ -1,22 +1,21 @@
 %%% @doc Tells what this VM's processes claim from what its `global' happens to list for them.
 %%%
 %%% Only a write ends a claim. A join can change the table too, but may carry a stale row, or a
-%%% verdict that has not reached its loser. So a debug function in the name server notes two kinds
-%%% of exceptions, before the name server handles the message that causes them:
+%%% verdict that has not reached its loser. So two kinds of exceptions are noted in the name
+%%% server, before it handles the message that causes them:
 %%%
 %%% <ul>
 %%% <li>A row that a write removes or replaces is released, and is no claim if it returns.</li>
 %%% <li>A row that a join is about to replace is displaced, and is still a claim.</li>
 %%% </ul>
 %%%
-%%% remora_store gets `{claim_ended, Name, Pid, Successor | undefined}', and remora_global_repair
-%%% gets `{doubted_rows, Holders}'.
+%%% remora_store gets `{claim_ended, Name, Pid, Successor | undefined}'.
 %%% @private
 -module(remora_own_names).
 
--export([watch/0, expire/0, claims/1, as_held/1, is_claimed/2, is_released/1, has_released_any/0]).
+-export([expire/0, claims/1, as_held/1, is_claimed/2, is_released/1, has_released_any/0]).
 %% The name server calls this one.
--export([observe/3]).
+-export([note/1]).
 
 -export_type([claim/0]).
 
@@ -40,15 +39,6 @@
 -define(RELEASED_MAX, 65_536).
 -define(RELEASED_MS, 3_600_000).
 -define(JOIN_MS, 30_000). % By then, a join has ended and has reached its nodes or failed to.
-
-%% @doc The debug function removes itself when remora's tables are gone. Installing it twice changes
-%% nothing.
--spec watch() -> ok.
-watch() ->
-    %% The name server may be blocked, and still carries out a request that has timed out.
-    try sys:install(global_name_server, {?MODULE, fun ?MODULE:observe/3, none}, 0)
-    catch exit:_ -> ok
-    end.
 
 -spec expire() -> ok.
 expire() ->
@@ -88,7 +78,8 @@ has_released_any() -> not lists:member(ets:info(?RELEASED, size), [0, undefined]
 
 as_claims(#displaced{how = revoked, is_unsure = false}) ->
     [];
-as_claims(#displaced{name = Name, pid = Pid, resolver = Resolver, is_unsure = IsUnsure} = Displaced) ->
+as_claims(#displaced{name = Name, pid = Pid, resolver = Resolver} = Displaced) ->
+    IsUnsure = Displaced#displaced.is_unsure,
     case is_process_alive(Pid) andalso global:whereis_name(Name) of
         false -> [];
         Pid -> [];
@@ -111,38 +102,24 @@ release_key(Name, Pid) -> {Pid, erlang:phash2(Name, 1 bsl 32)}.
 
 %% ---- In the name server -------------------------------------------------------------------------
 
--spec observe(none, sys:system_event(), term()) -> none | done.
-observe(none, {in, Message}, _Name) ->
-    try note(Message) of
-        ok -> none
-    catch error:badarg -> done
-    end;
-observe(none, _Event, _Name) ->
-    none.
-
-note({'$gen_call', _, {register, Name, Pid, _}}) -> written(Name, Pid);
-note({'$gen_call', _, {register_ext, Name, Pid, _, _}}) -> written(Name, Pid);
-note({'$gen_call', _, {unregister, Name}}) -> written(Name, undefined);
-note({'$gen_cast', {resolved, _, Operations, _, _, _, _}}) -> joined(Operations, node());
-note({'$gen_cast', {exchange_ops, _, _, Operations, _}}) -> joined(Operations, node());
-note({'$gen_cast', {new_nodes, _, Operations, _, _, Extra}}) ->
+-spec note(remora_global:event()) -> ok.
+note({write, Name, Successor}) ->
+    written(Name, Successor);
+note({own_join, Operations, Decider}) ->
+    joined(Operations, Decider);
+note({other_join, Operations, Decider}) ->
     lists:foreach(fun kill_revoked_holder/1, Operations),
-    joined(Operations, decider(Extra));
-note({extra_nodedown, Node}) ->
+    joined(Operations, Decider);
+note({unreachable, Node}) ->
     Since = erlang:monotonic_time(millisecond) - ?JOIN_MS,
     Unsure = [{Name, Displaced#displaced{is_unsure = true}}
-              || {Name, #displaced{at = At, decider = Decider} = Displaced} <- ets:tab2list(?DISPLACED),
+              || {Name, #displaced{at = At, decider = Decider} = Displaced}
+                     <- ets:tab2list(?DISPLACED),
                  At >= Since, Decider =:= Node orelse Decider =:= unknown],
     true = ets:insert(?DISPLACED, Unsure),
-    compare_with([node()]);
+    remora_global:doubt_rows([node()]);
 note(_Other) ->
     ok.
-
-%% The lock names the two nodes that join, and the smaller one resolves the conflicts.
-decider([{lock, {global, [One, Other]}} | _]) when is_pid(One), is_pid(Other) ->
-    min(node(One), node(Other));
-decider([_ | Extra]) -> decider(Extra);
-decider(_) -> unknown.
 
 written(Name, Successor) ->
     ok = remora_stamps:forget(Name),
@@ -162,7 +139,8 @@ release(Name, Pid, Successor) ->
 joined([], _Decider) ->
     ok;
 joined(Operations, Decider) ->
-    compare_with(lists:usort(lists:flatmap(fun(One) -> joined_one(One, Decider) end, Operations))).
+    Holders = lists:flatmap(fun(One) -> joined_one(One, Decider) end, Operations),
+    remora_global:doubt_rows(lists:usort(Holders)).
 
 %% Returns the nodes whose rows it changes.
 joined_one({insert, {Name, Pid, _Resolver}}, Decider) ->
@@ -178,7 +156,7 @@ joined_one({delete, Name}, Decider) ->
 
 claimed_rows(Name) -> unreleased(remora_global:rows([node()], [Name])).
 
-%% Two other nodes have given the name to nobody, and the one that decided may not have reached this VM.
+%% Two other nodes have given the name to nobody, and the decider may not have reached this VM.
 kill_revoked_holder({delete, Name}) ->
     Doomed = [Pid || {_, Pid, Resolver} <- claimed_rows(Name),
                      Resolver =:= fun remora_policy:kill_both/3],
@@ -197,7 +175,3 @@ displace({Name, Pid, Resolver}, How, Decider) ->
     Displaced = #displaced{name = Name, pid = Pid, resolver = Resolver, how = How,
                            decider = Decider, at = erlang:monotonic_time(millisecond)},
     ets:insert(?DISPLACED, {Name, Displaced}).
-
-compare_with(Holders) ->
-    {remora_global_repair, node()} ! {doubted_rows, Holders},
-    ok.

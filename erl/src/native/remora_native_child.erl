@@ -180,8 +180,7 @@ end_program(#state{options = #{node := Node}, process = Process}, KillAt) ->
 disconnect(Node) ->
     IsClosed = fun() -> not lists:member(Node, nodes(connected)) end,
     remora_time:await(IsClosed, ?DISCONNECT_MS),
-    Controllers = proplists:get_all_values(Node, erlang:system_info(dist_ctrl)),
-    lists:foreach(fun(Controller) -> exit(Controller, kill) end, Controllers),
+    _ = remora_connection:close(node(), Node, at_once),
     remora_time:await(IsClosed, ?DISCONNECT_MS).
 
 await_free_name(Node, Deadline) ->

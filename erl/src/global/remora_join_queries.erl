@@ -1,0 +1,184 @@
+%%% @doc Answers the questions of remora_join_core, from this VM, its companion and other nodes.
+%%% @private
+-module(remora_join_queries).
+
+-export([answer/2, own_names/0]).
+
+-define(ASK_MS, 500).
+-define(VIEW_MS, 1_000).
+-define(DIALS_MS, 5_000).
+
+-spec answer(remora_join_core:question(), AwaitReplica :: fun((timeout()) -> boolean())) -> term().
+answer(dials, _AwaitReplica) ->
+    case remora_door:call(remora_door:discovery(awaited), ?DIALS_MS) of
+        {ok, {ok, Dials}} ->
+            {length(Dials), [Socket || {app, Name} <- Dials, Socket <- unanswered_socket(Name)]};
+        _ ->
+            unknown
+    end;
+answer({peers, MayHaveOutsiders}, AwaitReplica) ->
+    Round = first_round(AwaitReplica),
+    Unjoined = unjoined(?ASK_MS),
+    {Round, Unjoined -- outsiders([Node || MayHaveOutsiders, Node <- Unjoined])};
+answer({is_taken, _From, Names, Ms}, _AwaitReplica) ->
+    Nodes = remora_global:connected(unjoined(Ms)),
+    Answers = remora_erpc:multicall(Nodes, global, registered_names, [], Ms),
+    Names -- lists:append([Theirs || {ok, Theirs} <- Answers]) =/= Names;
+answer(joins, _AwaitReplica) ->
+    Nodes = nodes(),
+    case remora_state:shares_global() andalso remora_global:view(?VIEW_MS) of
+        {ok, #{joined := Joined, pending := Pending}} ->
+            #{connected => nodes(), joined => Joined, pending => Pending};
+        {error, timeout} -> % All joins wait for a name server that is blocked.
+            #{connected => nodes(), joined => [], pending => Nodes};
+        _ ->
+            #{connected => Nodes, joined => Nodes, pending => []}
+    end;
+answer({is_settled, Node}, _AwaitReplica) ->
+    Nodes = remora_global:connected([Node]),
+    remora_erpc:multicall(Nodes, remora_state, early_names, [], infinity) =:= [{ok, joined}];
+answer({conflicts, Cause, #{node := Node, members := Members}}, _AwaitReplica) ->
+    Conflicts = conflicts(Node, own_names(), Members),
+    _ = [close_if_hidden(Node) || Cause =/= join],
+    Conflicts.
+
+%% ---- Discovery's first round --------------------------------------------------------------------
+
+%% The replica must list the nodes that the round has connected.
+first_round(AwaitReplica) ->
+    IsStopped = lists:member(remora_state:discovery(), [paused, shut_down]),
+    IsOver = case remora_state:first_round() of
+                 none -> true;
+                 running -> IsStopped;
+                 over -> AwaitReplica(?ASK_MS)
+             end,
+    case IsOver of
+        true -> round_is_over;
+        false -> round_goes_on
+    end.
+
+unanswered_socket(NodeName) ->
+    try
+        {ok, Handshake} = net_kernel:node_info(binary_to_existing_atom(NodeName), owner),
+        {links, Links} = process_info(Handshake, links),
+        [Socket] = lists:filter(fun erlang:is_port/1, Links),
+        [Socket || lists:member(connecting, maps:get(states, inet:info(Socket))),
+                   is_first_request(Socket)]
+    catch error:_ -> [] % The attempt has ended, has yet to open a socket, or uses another carrier.
+    end.
+
+%% A host whose epmd has answered is not silent. Only the connection to epmd has no packet header.
+is_first_request(Socket) ->
+    inet:getopts(Socket, [packet]) =:= {ok, [{packet, 0}]}
+        orelse erl_epmd:listen_port_please("", "") =/= {ok, 0}.
+
+%% ---- The peers that have not joined -------------------------------------------------------------
+
+%% The names of a VM that takes no part in `global' are only in its companion's table.
+unjoined(Ms) ->
+    Companion = remora_state:companion(),
+    OfCompanion = [Node || remora_state:mode() =:= visible, Node <- remora_node_rows:visible()],
+    case remora_state:shares_global() of
+        true -> unknown_to(node(), lists:usort(nodes() ++ OfCompanion) -- [node(), Companion], Ms);
+        false -> unknown_to(Companion, OfCompanion -- [node()], Ms)
+    end.
+
+unknown_to(Member, Nodes, _Ms) when Member =:= undefined; Nodes =:= [] ->
+    Nodes;
+unknown_to(Member, Nodes, Ms) ->
+    Nodes -- lists:append([Known || {ok, Known} <- remora_global:known_on([Member], Ms)]).
+
+%% The name server of a node that takes no part in this VM's `global' answers, but neither knows
+%% this VM nor has begun to join it. Its request to join would come before its answer, so the joins
+%% are read again afterwards. The companion applies the same rule to its own peers
+%% (cnode/hosts/names_sync.hpp).
+outsiders(Unjoined) ->
+    OfVm = [Node || remora_state:shares_global(), Node <- remora_global:connected(Unjoined)],
+    Asked = not_joining(OfVm),
+    Answers = lists:zip(Asked, remora_global:known_on(Asked, ?ASK_MS)),
+    not_joining([Node || {Node, Answer} <- Answers, lacks_this_vm(Answer)])
+        ++ outsiders_of_companion(Unjoined -- OfVm).
+
+lacks_this_vm({ok, Known}) when is_list(Known) -> not lists:member(node(), Known);
+lacks_this_vm({error, {raised, exit, {noproc, _}}}) -> true;
+lacks_this_vm(_NoAnswer) -> false.
+
+not_joining(Nodes) ->
+    case Nodes =/= [] andalso remora_global:view(?ASK_MS) of
+        {ok, #{pending := Pending}} -> Nodes -- Pending;
+        _ -> []
+    end.
+
+outsiders_of_companion(Nodes) ->
+    case Nodes =/= [] andalso remora_door:call(remora_door:global_outsiders(), ?ASK_MS) of
+        {ok, Outsiders} when is_list(Outsiders) -> Nodes -- (Nodes -- Outsiders);
+        _ -> []
+    end.
+
+%% ---- Conflicts ----------------------------------------------------------------------------------
+
+%% @doc The store may have forgotten a name already, because the companion has reported its new
+%% holder. So they are read from `global', where those of remora have one of its policies. The
+%% default of global:register_name/2 is a local function.
+-spec own_names() -> [remora_join_core:own_name()].
+own_names() ->
+    [{Name, Pid, Function}
+     || {Name, Pid, Resolve} <- remora_global:rows([node()], all), is_function(Resolve),
+        #{type := external, module := Module, name := Function}
+            <- [maps:from_list(erlang:fun_info(Resolve))],
+        Module =:= global orelse Module =:= remora_policy].
+
+%% The calls have no timeout, because the core decides how long a join waits. None of them needs a
+%% name server, which may itself be waiting for such an answer.
+conflicts(_Node, [], _Members) ->
+    [];
+conflicts(Node, OwnNames, Members) ->
+    case call(Node, global, registered_names, []) of
+        {ok, Names} when is_list(Names) ->
+            Theirs = maps:from_keys(Names, []),
+            Shared = [Own || {Name, _, _} = Own <- OwnNames, is_map_key(Name, Theirs)],
+            describe(Node, Shared, Members);
+        {error, {nodedown, _}} ->
+            silent;
+        _ ->
+            []
+    end.
+
+describe(Node, Shared, Members) ->
+    Rivals = [{Own, Holder} || {Own, {ok, Holder}} <- holders_on(Node, Shared, infinity),
+                               is_pid(Holder), node(Holder) =/= node()],
+    Hosts = lists:usort([node(Holder) || {_, Holder} <- Rivals]),
+    Ranks = maps:from_list([{Host, rank(Host)} || Host <- [node() | Hosts]]),
+    Contested = [Own || {Own, _} <- Rivals],
+    Copies = [{Own, Member} || Member <- remora_global:connected(Members),
+                               {Own, {ok, Pid}} <- holders_on(Member, Contested, ?ASK_MS),
+                               Pid =:= element(2, Own)],
+    CopiesOf = maps:groups_from_list(fun({Own, _}) -> Own end, fun({_, On}) -> On end, Copies),
+    [#{own => Own, holder => Holder, copies => maps:get(Own, CopiesOf, []),
+       ours => map_get(node(), Ranks), theirs => map_get(node(Holder), Ranks)}
+     || {Own, Holder} <- Rivals].
+
+holders_on(Node, OwnNames, Timeout) ->
+    Lookups = [{Node, {global, whereis_name, [Name]}} || {Name, _, _} <- OwnNames],
+    lists:zip(OwnNames, remora_erpc:call_all(Lookups, Timeout)).
+
+rank(Node) ->
+    Questions = [{remora_state, early_names, []}, {erlang, system_info, [start_time]},
+                 {erlang, time_offset, []}],
+    case remora_erpc:call_all([{Node, Question} || Question <- Questions], infinity) of
+        [{ok, {since, _} = Since}, _, _] -> Since;
+        [_, {ok, Start}, {ok, Offset}] ->
+            {started, erlang:convert_time_unit(Start + Offset, native, millisecond)};
+        [_, _, {error, {nodedown, _}}] -> silent;
+        _ -> native
+    end.
+
+%% Another VM's companion may have restarted as a hidden node, and nothing else would close the
+%% connection to it.
+close_if_hidden(Node) ->
+    case remora_state:incarnation() of
+        {Node, _} -> false;
+        _ -> lists:member(Node, nodes(hidden)) andalso remora_link:disconnect(Node)
+    end.
+
+call(Node, Module, Function, Args) -> remora_erpc:call(Node, Module, Function, Args, infinity).
