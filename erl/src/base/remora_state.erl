@@ -20,12 +20,12 @@
 %%% Callers reach the companion only between live/0 and down/0. Nobody is told here: the writer says so to others
 %%% (remora_presence).
 %%%
-%%% The tables belong to the supervisor: they outlive each of its children. All but remora_info also outlive a restart of the
-%%% supervisor (remora_table_heir).
+%%% remora_info belongs to the supervisor, and outlives each of its children. The other tables
+%%% belong to remora_table_heir, and also outlive a restart of the supervisor.
 %%% @private
 -module(remora_state).
 
--export([create/1, kept_tables/0, create_kept_tables/1]).
+-export([create/1, kept_tables/0, create_kept_tables/0]).
 -export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0, set_hidden/1, is_hidden/0, mode/0]).
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
@@ -92,9 +92,9 @@ set_companion_always_dials(Dials) -> set_flag(?ALWAYS_DIALS, Dials).
 -spec kept_tables() -> [atom()].
 kept_tables() -> [Table || {Table, _} <- kept()].
 
--spec create_kept_tables(Heir :: pid()) -> ok.
-create_kept_tables(Heir) ->
-    lists:foreach(fun({Table, Type}) -> ets:new(Table, [Type, public, named_table, {read_concurrency, true}, {heir, Heir, none}]) end, kept()).
+-spec create_kept_tables() -> ok.
+create_kept_tables() ->
+    lists:foreach(fun({Table, Type}) -> ets:new(Table, [Type, public, named_table, {read_concurrency, true}]) end, kept()).
 
 kept() ->
     [{remora_names, set},                 % {Name, Pid}

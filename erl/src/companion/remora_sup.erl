@@ -21,7 +21,7 @@
 %%% leaves the program running.
 %%%
 %%% What this VM's processes hold survives every restart, also that of this supervisor with the same options within ten
-%%% seconds. {@link stop/0} ends all of it.
+%%% seconds. {@link stop/0} ends all of it, and so does the end of the application.
 -module(remora_sup).
 -behaviour(supervisor).
 
@@ -134,6 +134,7 @@ stop() ->
             {error, not_running};
         Sup ->
             _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
+            ok = remora_table_heir:disown(),
             remora_presence:down(stopped),
             end_sup(Sup),
             ok = remora_linger:flush(remora_broadcast_server),
@@ -156,7 +157,9 @@ init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTim
     ok = remora_state:set_companion_always_dials(remora_vm_settings:always_dials(maps:get(args, Options))),
     Wanted = [{{pg_scope, Scope}, []} || Scope <- Scopes]
         ++ [{{service, Service}, Value} || {Service, Value} <- maps:to_list(maps:with([membership, election], Options))],
-    _ = [remora_rows:store({set, Id, Value}) || remora_table_heir:take_tables(Given) =:= new, {Id, Value} <- Wanted],
+    Sidecar = case Options of #{binary := {managed_elsewhere, Node}} -> Node; #{} -> none end,
+    Tables = remora_table_heir:take_tables(Given, Sidecar),
+    _ = [remora_rows:store({set, Id, Value}) || Tables =:= new, {Id, Value} <- Wanted],
     Ordered = case Options of #{ordered_shutdown := true} -> Parent; #{} -> none end,
     ok = remora_farewell:install(maps:get(drain_timeout, Options), Ordered),
     ok = remora_main_watch:start(Ordered),

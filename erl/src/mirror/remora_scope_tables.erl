@@ -1,8 +1,8 @@
 %%% @doc A hash table for each scope, so that reading all of one scope does not read the others. An
 %%% index beside a shared table would slow every write.
 %%%
-%%% A directory is one of the kept tables, with rows `{Scope, Table}'. remora_store creates a scope's
-%%% table for its first row. That table has the directory's heir, and so lasts as long as the directory.
+%%% A directory is one of the kept tables, with rows `{Scope, Table}'. A scope gets its table for its
+%%% first row. The owner of the directory creates it (remora_table_heir), so the two last equally long.
 %%%
 %%% Readers get the name of the table from `persistent_term', which is faster than the directory. A
 %%% scope keeps that name while the VM runs, so the term is never stale and causes no global collection.
@@ -73,14 +73,18 @@ new_name(Directory, Scope) ->
 -spec create(directory(), Scope :: atom(), Name :: atom()) -> ets:table().
 create(Directory, Scope, Name) ->
     true = ets:insert(Directory, {Scope, Name}),
-    Options = [ets:info(Directory, type), heir(Directory), public, named_table, {read_concurrency, true}],
-    ets:new(Name, Options).
+    Options = [ets:info(Directory, type), public, named_table, {read_concurrency, true}],
+    _ = case ets:info(Directory, owner) of
+            Owner when Owner =:= self() -> ets:new(Name, Options);
+            Owner -> ask(Owner, {new_table, Name, Options})
+        end,
+    for_write(Directory, Scope).
 
--spec heir(directory()) -> {heir, none} | {heir, pid(), none}.
-heir(Directory) ->
-    case ets:info(Directory, heir) of
-        none -> {heir, none};
-        Heir -> {heir, Heir, none}
+%% If the owner has just ended, the caller finds no table and asks the next one.
+-spec ask(Owner :: pid() | undefined, Request :: term()) -> term().
+ask(Owner, Request) ->
+    try gen_server:call(Owner, Request, infinity)
+    catch exit:{Reason, {gen_server, call, _}} -> {error, Reason}
     end.
 
 -spec delete_if_empty(directory(), Scope :: atom()) -> ok.
