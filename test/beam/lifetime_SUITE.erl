@@ -11,11 +11,13 @@
 -define(ELECTION, <<"job">>).
 %% It outlasts every wait, so only a release can end an entry of the scope.
 -define(FOR_EVER, #{grace => 600_000}).
+-define(BRIEFLY, #{grace => 500}).
 
 cases() ->
     [each_process_is_killed, each_process_crashes, keepers_are_replaced,
      stop_of_the_application_releases_all, sidecar_releases_all, next_start_is_empty,
-     late_release_spares_a_new_registration, stopped_remora_releases_all,
+     late_release_spares_a_new_registration, stop_releases_what_is_held_up,
+     stopped_remora_releases_all,
      explicit_stop_restarts_empty, vm_exits_with_its_keepers].
 
 peers() -> [#{}].
@@ -34,7 +36,7 @@ end_each_process(Config, How) ->
     {Vm, Other} = Vms = cluster(Config),
     Before = rcall(Vm, erlang, processes, []),
     ok = start_job(Vm),
-    Held = hold_all(Vms, #{}),
+    Held = hold_all(Vms, ?BRIEFLY),
     Listener = listen(Vm),
     Witness = listen(Other),
     assert_works(Vms, Held, Listener),
@@ -54,17 +56,19 @@ end_each_process(Config, How) ->
     ?assertEqual([], [Event || {_, _, {unregistered, name} = Event} <- heard(Other, Witness)]),
     Lost = name(patient_cluster:vm(Config, plain)),
     ok = connect(Vm, #{node => Lost}),
+    await_event(Vm, Listener, fun(Event) -> Event =:= {up, Lost} end),
     ok = rcall(Vm, erpc, cast, [Lost, erlang, halt, []]),
     await_event(Vm, Listener, fun({down, Node, _}) -> Node =:= Lost; (_) -> false end),
     ok = rcall(Vm, application, stop, [job]),
     await_released(Vms, Held),
+    ok = shim_ct:stop(Other), % Its channel for broadcasts has a process on the first VM.
     await([], Running).
 
 %% A keeper also dies while no supervisor runs, and just before the application stops.
 keepers_are_replaced(Config) ->
     {Vm, _} = Vms = cluster(Config),
     ok = start_job(Vm),
-    Held = hold_all(Vms, #{}),
+    Held = hold_all(Vms, ?BRIEFLY),
     Listener = listen(Vm),
     [begin
          kill_keeper(Vm, Which),
@@ -84,7 +88,7 @@ keepers_are_replaced(Config) ->
 stop_of_the_application_releases_all(Config) ->
     {Vm, Other} = Vms = cluster(Config),
     ok = start_job(Vm),
-    Held = hold_all(Vms, #{}),
+    Held = hold_all(Vms, ?BRIEFLY),
     ok = rcall(Vm, supervisor, terminate_child, [job, remora]),
     ok = rcall(Vm, ?MODULE, cancel_expiry, []),
     ?assertEqual(Held, rcall(Other, global, whereis_name, [name])),
@@ -113,7 +117,7 @@ sidecar_releases_all(Config) ->
 next_start_is_empty(Config) ->
     {Vm, _} = Vms = cluster(Config),
     ok = start_job(Vm),
-    First = hold_all(Vms, #{}),
+    First = hold_all(Vms, ?BRIEFLY),
     Second = idle(Vm),
     [begin
          _ = listen(Vm),
@@ -126,7 +130,7 @@ next_start_is_empty(Config) ->
                               remora_registry:register(name, Pid)}
                          end),
          ?assertEqual({{error, not_found}, {ok, []}, {error, {no_scope, ?SCOPE}}, [], ok}, Found),
-         Pid = hold_the_rest(Vms, Pid, #{})
+         Pid = hold_the_rest(Vms, Pid, ?BRIEFLY)
      end || Pid <- [First, Second]].
 
 %% The lock holds up the release until remora runs again. The registrar of `global' works in order,
@@ -152,11 +156,32 @@ late_release_spares_a_new_registration(Config) ->
     [await(Pid, fun() -> rcall(Peer, global, whereis_name, [Name]) end)
      || {Name, Pid} <- Wanted, Peer <- [Vm, Other]].
 
+%% A registration waits for the lock, and the VM's own `pg' is suspended, if remora uses that.
+stop_releases_what_is_held_up(Config) ->
+    {Vm, Other} = cluster(Config),
+    ok = start_job(Vm),
+    shim_ct:await_global([Vm, Other]),
+    [Member, Pid, Last] = rcall(Vm, shimnode, spawn_idle, [3]),
+    ok = rcall(Vm, remora_registry, register, [first, Member]),
+    [ok = rcall(Vm, remora_groups, join, [Group, Member]) || Group <- [a, b]],
+    Read = fun() -> [remora_groups:members(Group) || Group <- [a, b]] end,
+    await([{ok, [Member]}, {ok, [Member]}], fun() -> run(Other, Read) end),
+    Locker = shim_ct:lock_global(Other),
+    ok = rcall(Vm, ?MODULE, begin_registration, [name, Pid]),
+    Scopes = [pg || not shim_ct:is_visible(Vm)],
+    [ok = rcall(Vm, sys, suspend, [Scope]) || Scope <- Scopes],
+    ok = rcall(Vm, application, stop, [job]),
+    [ok = rcall(Vm, sys, resume, [Scope]) || Scope <- Scopes],
+    ok = rcall(Other, shimnode, kill, [[Locker]]),
+    yes = rcall(Vm, global, register_name, [last, Last]), % The registrar works in order.
+    await([last], fun() -> rcall(Other, global, registered_names, []) end),
+    await([{ok, []}, {ok, []}], fun() -> run(Other, Read) end).
+
 %% The first restart is slow: its supervisor runs when the time is over, but has not asked yet.
 stopped_remora_releases_all(Config) ->
     {Vm, _} = Vms = cluster(Config),
     ok = start_job(Vm),
-    Held = hold_all(Vms, #{}),
+    Held = hold_all(Vms, ?BRIEFLY),
     ok = rcall(Vm, supervisor, terminate_child, [job, remora]),
     ok = rcall(Vm, ?MODULE, restart_at_expiry, []),
     await_held(Vms, Held),
@@ -263,16 +288,20 @@ assert_works({Vm, Other} = Vms, Held, Listener) ->
      || Wanted <- [{registered, Pid, Pid}, {join, Pid, [Pid]}, {registered, Pid, Pid, []}]],
     ok = rcall(Vm, shimnode, kill, [[Pid]]),
     [await({undefined, {ok, []}, undefined}, fun() -> run(Peer, Read) end) || Peer <- [Vm, Other]],
-    assert_broadcasts(Vm, Other, Held),
-    assert_broadcasts(Other, Vm, Held),
+    assert_broadcasts(Vm, Other),
+    assert_broadcasts(Other, Vm),
     await_held(Vms, Held).
 
-%% A broadcast that is in flight when its channel ends is lost, so it is repeated.
-assert_broadcasts(From, To, Message) ->
-    {Member, ok} = rcall(To, shimnode, hear, [fun() -> remora_groups:join(audience, self()) end]),
+%% This broadcast is large enough to go through the queue. It is repeated, because one that is in
+%% flight when its channel ends is lost.
+assert_broadcasts(From, To) ->
+    Member = patient_cluster:sink(To),
+    Members = {ok, lists:duplicate(100, Member)},
+    Send = fun() -> remora_broadcast:send(audience, Members, <<0:100_000/unit:8>>, #{}) end,
     wait_until(fun() ->
-                   _ = rcall(From, remora_groups, broadcast, [audience, Message]),
-                   heard(To, Member) =/= []
+                   _ = run(From, Send),
+                   {_, Count} = rcall(To, erlang, process_info, [Member, message_queue_len]),
+                   Count >= 100
                end, ?WAIT),
     ok = rcall(To, shimnode, kill, [[Member]]).
 
@@ -355,6 +384,13 @@ end_process(Pid, How) ->
     true = exit(Pid, How),
     Helper = spawn(fun() -> catch sys:terminate(Pid, How) end),
     receive {'DOWN', Monitor, _, _, _} -> shimnode:kill([Helper]) end.
+
+%% Returns when the store has passed the write on.
+begin_registration(Name, Pid) ->
+    Write = {register_name, Name, Pid, random_exit},
+    _ = gen_server:send_request(remora_store, {write, Write, infinity}),
+    {ok, ok} = remora_store:write(ready),
+    ok.
 
 releasers() ->
     [Pid || Pid <- processes(), {_, {remora_table_heir, _, _}} <- [process_info(Pid, initial_call)]].

@@ -74,7 +74,7 @@ backlog() ->
     end.
 
 %% @doc Ends the process, leaves remora's memberships, and stops the scopes that remora started unless others use them.
-%% A `pg' that is stuck gets the leaves later.
+%% A `pg' that is stuck gets the leaves later, also if the application has stopped by then.
 -spec stop() -> ok.
 stop() ->
     kill(),
@@ -158,6 +158,7 @@ take_rows() ->
     end.
 
 release(Rows) ->
+    ok = remora_linger:outlive_application(self()),
     leave_all(by_group(Rows)),
     lists:foreach(fun stop_if_unused/1, [Pid || {{started, _}, Pid} <- Rows]).
 

@@ -298,6 +298,8 @@ init([]) ->
     _ = remora_time:send_on_grid(?TICK_MS, tick),
     {Effects, Log} = remora_replication_log:new(remora_rows:stored(), remora_replication_log:limits()),
     Loaded = #state{log = Log, features = remora_news:features(), global = remora_global_writer:start_link()},
+    %% The writer undoes a registration that `global' completes after the application has stopped.
+    ok = remora_linger:outlive_application(Loaded#state.global),
     State = use_vm(remora_pg:is_in_use(), carry_out(Effects, [], Loaded)),
     case remora_state:incarnation() of
         {Node, _} -> {ok, publish(remora_mirror:clear(Node, State#state.mirror), State)};
