@@ -3,6 +3,7 @@
 -module(lifetime_SUITE).
 -import(patient_cluster, [name/1]).
 -define(OWN_TESTCASE, true).
+-define(PARALLEL, true).
 -include("suite.hrl").
 
 -define(WAIT, 30_000).
@@ -14,10 +15,10 @@
 -define(BRIEFLY, #{grace => 500}).
 
 cases() ->
-    [each_process_is_killed, each_process_crashes, keepers_are_replaced,
-     stop_of_the_application_releases_all, sidecar_releases_all, next_start_is_empty,
-     late_release_spares_a_new_registration, stop_releases_what_is_held_up,
-     stopped_remora_releases_all,
+    [each_process_is_killed, each_process_crashes, each_process_is_killed_beside_a_sidecar,
+     keepers_are_replaced, stop_of_the_application_releases_all, sidecar_releases_all,
+     next_start_is_empty, late_release_spares_a_new_registration, stop_releases_what_is_held_up,
+     release_outlasts_each_of_its_processes, stopped_remora_releases_all,
      explicit_stop_restarts_empty, vm_exits_with_its_keepers].
 
 peers() -> [#{}].
@@ -28,12 +29,14 @@ end_per_testcase(_, _Config) -> patient_cluster:kill_all().
 
 %% ---- Crashes -----------------------------------------------------------------------------------
 
-each_process_is_killed(Config) -> end_each_process(Config, kill).
+each_process_is_killed(Config) -> end_each_process(Config, cluster(Config), kill).
 
-each_process_crashes(Config) -> end_each_process(Config, crash).
+each_process_crashes(Config) -> end_each_process(Config, cluster(Config), crash).
 
-end_each_process(Config, How) ->
-    {Vm, Other} = Vms = cluster(Config),
+each_process_is_killed_beside_a_sidecar(Config) ->
+    end_each_process(Config, cluster_with_sidecar(Config), kill).
+
+end_each_process(Config, {Vm, Other} = Vms, How) ->
     Before = rcall(Vm, erlang, processes, []),
     ok = start_job(Vm),
     Held = hold_all(Vms, ?BRIEFLY),
@@ -97,12 +100,7 @@ stop_of_the_application_releases_all(Config) ->
 
 %% The sidecar stays, so no grace period begins. It has started the second scope by itself.
 sidecar_releases_all(Config) ->
-    {Vm, Other} = Vms = cluster(Config),
-    Options = #{name => remora_ct:unique("sidecar"), hidden => not shim_ct:is_visible(Vm),
-                app_nodes => [atom_to_list(name(Vm))], args => ["--scope", "own"]},
-    Sidecar = remora_ct:start_remora(maps:merge(remora_ct:opts(Config), Options)),
-    _ = patient_cluster:keep(Sidecar),
-    ok = rcall(Vm, ?MODULE, set_options, [#{binary => {managed_elsewhere, name(Sidecar)}}]),
+    {Vm, Other} = Vms = cluster_with_sidecar(Config),
     ok = rcall(Other, remora_scope, start, [own, ?FOR_EVER]),
     [begin
          ok = start_job(Vm),
@@ -144,6 +142,7 @@ late_release_spares_a_new_registration(Config) ->
     Locker = shim_ct:lock_global(Other),
     ok = rcall(Vm, application, stop, [job]),
     ok = start_job(Vm),
+    ?assertMatch([_, _], run(Vm, fun releasers/0)),
     {Same, Rest} = lists:split(2, Old),
     {Replaced, Released} = lists:split(2, Rest),
     New = Same ++ [{Name, idle(Vm)} || {Name, _} <- Replaced],
@@ -155,6 +154,22 @@ late_release_spares_a_new_registration(Config) ->
     Wanted = New ++ [{Name, undefined} || {Name, _} <- Released],
     [await(Pid, fun() -> rcall(Peer, global, whereis_name, [Name]) end)
      || {Name, Pid} <- Wanted, Peer <- [Vm, Other]].
+
+release_outlasts_each_of_its_processes(Config) ->
+    {Vm, Other} = cluster(Config),
+    [begin
+         ok = start_job(Vm),
+         shim_ct:await_global([Vm, Other]),
+         [ok = rcall(Vm, remora_registry, register, [Name, idle(Vm)]) || Name <- [a, b, c]],
+         Locker = shim_ct:lock_global(Other),
+         ok = rcall(Vm, application, stop, [job]),
+         ok = rcall(Vm, remora_table_heir, finish, []),
+         [_, _] = Releasers = run(Vm, fun releasers/0),
+         ok = rcall(Vm, shimnode, kill, [[lists:nth(N, Releasers)]]),
+         ok = rcall(Other, shimnode, kill, [[Locker]]),
+         await([], fun() -> rcall(Other, global, registered_names, []) end),
+         await([], fun() -> run(Vm, fun releasers/0) end)
+     end || N <- [1, 2]].
 
 %% A registration waits for the lock, and the VM's own `pg' is suspended, if remora uses that.
 stop_releases_what_is_held_up(Config) ->
@@ -221,15 +236,25 @@ cluster(Config) ->
     Voters = [binary:replace(atom_to_binary(name(Other)), <<"@">>, <<"_remora@">>)],
     Directory = filename:join(proplists:get_value(priv_dir, Config), name(Other)),
     ok = rcall(Other, filelib, ensure_path, [Directory]),
-    {ok, _} = shim_ct:start(Other, #{election => #{voters => Voters, state_dir => Directory}}),
+    {ok, _} = shim_ct:start(Other, #{election => #{voters => Voters, state_dir => Directory},
+                                     start_timeout => ?WAIT}),
     ok = connect(Vm, Other),
     Visibility = case shim_ct:is_visible(Vm) of true -> visible; false -> hidden end,
     ok = rcall(Vm, application, load, [{application, job, [{mod, {?MODULE, []}}]}]),
     ok = rcall(Vm, ?MODULE, set_options,
                [#{binary => {at, shim_ct:program(Vm)}, visibility => Visibility,
                   election => #{voters => Voters}, restart_intensity => {1_000, 1},
-                  call_timeout => ?WAIT}]),
+                  call_timeout => ?WAIT, start_timeout => ?WAIT}]),
     {Vm, Other}.
+
+cluster_with_sidecar(Config) ->
+    {Vm, _} = Vms = cluster(Config),
+    Options = #{name => remora_ct:unique("sidecar"), hidden => not shim_ct:is_visible(Vm),
+                app_nodes => [atom_to_list(name(Vm))], args => ["--scope", "own"]},
+    Sidecar = remora_ct:start_remora(maps:merge(remora_ct:opts(Config), Options)),
+    _ = patient_cluster:keep(Sidecar),
+    ok = rcall(Vm, ?MODULE, set_options, [#{binary => {managed_elsewhere, name(Sidecar)}}]),
+    Vms.
 
 start_job(Vm) -> rcall(Vm, application, start, [job]).
 
@@ -361,7 +386,8 @@ init([]) ->
     {ok, Options} = application:get_env(job, remora),
     {ok, {#{intensity => 1_000}, [remora:child_spec(Options)]}}.
 
-%% Each process counts as remora's unless it is known to be the test's or OTP's. The oldest is first.
+%% Each process counts as remora's unless it is known to be the test's or OTP's.
+%% The oldest is first.
 roles(Pids) ->
     [{Role, Pid} || Pid <- lists:sort(Pids) -- [self()], Role <- role(Pid), not is_foreign(Role)].
 
@@ -393,7 +419,8 @@ begin_registration(Name, Pid) ->
     ok.
 
 releasers() ->
-    [Pid || Pid <- processes(), {_, {remora_table_heir, _, _}} <- [process_info(Pid, initial_call)]].
+    [Pid || Pid <- processes(), {_, Stack} <- [process_info(Pid, current_stacktrace)],
+            lists:keymember(remora_table_heir, 1, Stack)].
 
 %% Returns the timer that was to end the entries.
 take_expiry() ->

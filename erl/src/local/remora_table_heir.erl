@@ -16,6 +16,7 @@
 
 -define(RESTART_MS, 10_000).
 -define(STUCK_MS, 3_000).
+-define(RETRY_MS, 500).
 -define(PAUSE_MS, 1).
 -define(BATCH_MAX, 4_096).
 
@@ -31,6 +32,7 @@
     timer = none :: reference() | none
 }).
 
+-type held() :: {Name :: term(), remora_global:registration()}.
 -type state() :: #owner{} | heir.
 -type next() :: {noreply, state()} | {stop, normal, state()}.
 
@@ -217,8 +219,7 @@ end_all(State) ->
     Names = lists:filtermap(fun remora_global_writer:held/1, remora_rows:global_names()),
     remora_pg:stop(),
     Owner = self(),
-    Release = fun(Name) -> remora_global_writer:release(Name), Owner ! released end,
-    _ = spawn(fun() -> lists:foreach(Release, Names) end),
+    _ = spawn(fun() -> ensure_release(Names, Owner) end),
     for_each_table(fun(Table) -> Table =:= ?MODULE orelse ets:delete(Table) end),
     await_releases(length(Names)),
     true = ets:delete(?MODULE),
@@ -237,12 +238,31 @@ clear_sidecar(Sidecar) ->
     Send = fun(Part) -> remora_line:send_anyway(Sidecar, {self(), unread}, {batch, Part}) end,
     lists:foreach(Send, remora_door:parts(Requests, ?BATCH_MAX)).
 
+%% Either of these two processes completes the release if the other is ended.
+-spec ensure_release([held()], Owner :: pid()) -> ok.
+ensure_release(Names, Owner) ->
+    {_, Monitor} = spawn_monitor(fun() -> release(Names, length(Names), Owner) end),
+    receive
+        {'DOWN', Monitor, process, _, normal} ->
+            ok;
+        {'DOWN', Monitor, process, _, _} ->
+            receive after ?RETRY_MS -> ensure_release(Names, Owner) end
+    end.
+
+-spec release([held()], Count :: non_neg_integer(), Owner :: pid()) -> ok.
+release([], 0, _Owner) ->
+    ok;
+release([Name | Later], Count, Owner) ->
+    ok = remora_global_writer:release(Name),
+    Owner ! {names_left, Count - 1},
+    release(Later, Count - 1, Owner).
+
 %% It waits for any number of names, but not for a `global' that is stuck.
 -spec await_releases(Left :: non_neg_integer()) -> ok.
 await_releases(0) ->
     ok;
 await_releases(Left) ->
-    receive released -> await_releases(Left - 1)
+    receive {names_left, Fewer} -> await_releases(Fewer)
     after ?STUCK_MS ->
         Format = "global is locked or a node hangs, so ~b global names are released later",
         remora_log:own(warning, Format, [Left])

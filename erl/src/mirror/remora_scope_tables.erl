@@ -1,8 +1,8 @@
 %%% @doc A hash table for each scope, so that reading all of one scope does not read the others. An
 %%% index beside a shared table would slow every write.
 %%%
-%%% A directory is one of the kept tables, with rows `{Scope, Table}'. A scope gets its table for its
-%%% first row. The owner of the directory creates it (remora_table_heir), so the two last equally long.
+%%% A directory is one of the kept tables, with rows `{Scope, Table}'. A scope gets its table for
+%%% its first row. The directory's owner creates it (remora_table_heir), so both last equally long.
 %%%
 %%% Readers get the name of the table from `persistent_term', which is faster than the directory. A
 %%% scope keeps that name while the VM runs, so the term is never stale and causes no global collection.
