@@ -29,7 +29,6 @@ constexpr std::array all{
     request{"unregister_name", 3, allowed::owner, "{unregister_name, Name, [Holder]}",
             "ok | {no, {taken, Other}} | {error, {timeout, Node} | busy}"},
     request{"withdraw_name", 3, allowed::owner, "{withdraw_name, Name, Pid}", "ok"},
-    request{"hold_joins", 2, allowed::owner, "{hold_joins, true | false}", "ok"},
     request{"check_claims", 3, allowed::owner, "{check_claims, Shares, [Holder]}", "ok"},
     request{"whereis_name", 2, allowed::anyone, "{whereis_name, Name}", "Pid | undefined"},
     request{"registered_names", 0, allowed::anyone, "registered_names", "[Name]"},

@@ -1,4 +1,4 @@
-// The VM's part in the expulsion of dead members (erl/src/otp/remora_expulsion.erl):
+// The VM's part in the expulsion of dead members (erl/src/global/remora_expulsion.erl):
 //
 //   {vm_joins, [Node], IsJoining}   ok. The VM's `global` has begun to join these nodes; it repeats that while they wait.
 //                                   IsJoining says that its first joins are under way, or may be about to begin

@@ -6,7 +6,6 @@
 //   {re_register_name, Name, Pid, Policy}   yes | {error, ..}
 //   {unregister_name, Name}                 ok | {error, ..}
 //   {withdraw_name, Name, Pid}              ok: its registrations that still wait end as {error, busy}
-//   {hold_joins, IsHeld}                    ok: see hold_joins in global/effects.hpp
 //   {check_claims, Shares, [Holder]}        ok: they are compared with soon, and the VM's table too if it shares its names
 //   {whereis_name, Name}                    Pid | undefined
 //   registered_names                        [Name]
@@ -72,12 +71,6 @@ void add_to_door(router& requests, hosts::names const& n) {
     auto const pid = request.element(2)->as_pid();
     if (!pid || me.node().options().hidden) return badarg();
     n.withdraw({etf::term(*request.element(1)), *pid});
-    return make(am("ok"));
-  });
-  requests.on("hold_joins", 2, [n](node::self, ticket const&, etf::view request) -> answer {
-    auto const is_held = request.element(1)->boolean();
-    if (!is_held) return badarg();
-    n.hold_joins(*is_held);
     return make(am("ok"));
   });
   requests.on("check_claims", 3, [n](node::self me, ticket const&, etf::view request) -> answer {

@@ -92,12 +92,6 @@ void core::on(app_state const& e) {
   mesh_.unsettled();
 }
 
-void core::on(hold_joins const& e) {
-  state_.nodes.hold_joins(e.is_held);
-  for (auto const& [node, version] : state_.nodes.pending())
-    if (!e.is_held && !state_.nodes.knows_others()) locker_.hurry(node);
-}
-
 void core::on(node_up const& e) {
   state_.unsettle(); // it may know us already, or we it
   state_.nodes.connected(e.node, e.creation, e.is_app_node);

@@ -70,7 +70,6 @@ private:
   void on(discovery_state const& e);
   void on(app_state const& e);
   void on(companion_of const& e);
-  void on(hold_joins const& e);
   void on(claims_check const& e) { reconciler_.on(e); }
 
   void at_name_server(etf::view message);

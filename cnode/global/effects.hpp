@@ -192,15 +192,10 @@ struct claims_check {
   std::optional<etf::atom> vm{}; // There is none if it takes no part in `global`.
   std::vector<etf::atom> holders{};
 };
-// The application's VM has names from before its first join. Until it has compared them with a peer, has joined one or is
-// lost, this node joins no other node either (erl/src/mode/remora_early_names.erl).
-struct hold_joins {
-  bool is_held = false;
-};
 struct tick {}; // the deadline has come
 
 using event = std::variant<node_up, node_down, connect_result, message, watched_ended, request,
                            resolve_request, resolved_there, callback_answer, part, tick, keep_apart,
-                           discovery_state, app_state, withdrawal, claims_check, companion_of, hold_joins>;
+                           discovery_state, app_state, withdrawal, claims_check, companion_of>;
 
 } // namespace remora::global

@@ -130,7 +130,6 @@ void locker::attempt(candidate peer, bool ours) {
   id_ = {make(am("global")), make(both)};
   boss_ = s_.boss();
   phase_ = phase::first;
-  if (s_.nodes.is_join_held(peer_.node)) return failed();
   // Locking ourselves now could stop a node that has the boss already: only look.
   if (boss_ != s_.us && !s_.locks().free_for(*id_.resource, *id_.requester)) return failed();
   on_step(locking_.begin(id_, {boss_}));

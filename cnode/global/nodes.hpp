@@ -44,9 +44,6 @@ public:
     return std::ranges::any_of(known_, [&](auto const& n) { return !is_app(n.first); });
   }
 
-  bool is_join_held(etf::atom const& n) const { return are_joins_held_ && !is_app(n); }
-  void hold_joins(bool is_held) { are_joins_held_ = is_held && app() && !knows_others(); }
-
   // An application that this node serves is on the same side of a partition as this node.
   void connected(etf::atom const& n, std::uint32_t creation, bool is_app) {
     up_[n] = creation;
@@ -56,7 +53,7 @@ public:
   void disconnected(etf::atom const& n) {
     up_.erase(n);
     vm_of_.erase(n);
-    if (apps_.erase(n) > 0) does_app_join_ = are_joins_held_ = false;
+    if (apps_.erase(n) > 0) does_app_join_ = false;
   }
 
   // A companion says whose it is soon after it has connected.
@@ -80,7 +77,6 @@ public:
   }
   bool learn(etf::atom const& n, int version) {
     note_join(n);
-    if (!is_app(n)) are_joins_held_ = false;
     return known_.emplace(n, version).second;
   } // false: known already
   void forget(etf::atom const& n) {
@@ -100,7 +96,6 @@ private:
 
   bool does_app_join_ = false;
   bool has_had_app_ = false;
-  bool are_joins_held_ = false;
   versions known_;
   versions pending_;
   std::set<etf::atom> begun_;

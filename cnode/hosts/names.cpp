@@ -355,7 +355,6 @@ void names::ask(global::request request, done told) const {
 
 void names::withdraw(global::withdrawal const& what) const { all_->handle(what); }
 
-void names::hold_joins(bool is_held) const { all_->handle(global::hold_joins{is_held}); }
 
 void names::check_claims(global::claims_check const& what) const { all_->handle(what); }
 

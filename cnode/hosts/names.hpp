@@ -94,7 +94,6 @@ public:
            done told) const;
   void ask(global::request request, done told) const; // The id is set here.
   void withdraw(global::withdrawal const& what) const;
-  void hold_joins(bool is_held) const;
   void check_claims(global::claims_check const& what) const;
   std::optional<etf::term> list_claims(etf::view arguments) const; // global/claims.hpp
   node::task<etf::term> resolve(node::self me, etf::term method, etf::term name, etf::pid theirs,

@@ -1,5 +1,5 @@
 // The global names of a hidden companion. It is no member of `global`, so it keeps a copy of its VM's table, and has the VM
-// carry out its requests (erl/src/otp/remora_global.erl).
+// carry out its requests (erl/src/global/remora_global_writer.erl).
 #pragma once
 
 #include "global/effects.hpp"

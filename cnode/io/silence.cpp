@@ -8,7 +8,7 @@ namespace remora::io {
 
 namespace {
 
-// It covers a round trip between continents. remora_first_round has the same limit for the dials of a VM.
+// It covers a round trip between continents. remora_join_core has the same limit for the dials of a VM.
 constexpr auto silent_after = std::chrono::milliseconds(350);
 constexpr std::size_t addresses_tried = 2; // By that time. A host with more may still answer.
 

@@ -154,24 +154,6 @@ TEST_CASE("global: a join passes on only the rows of a former member that came a
   CHECK(s.did("{exchange,m@h,[{fresh,#Pid<p@h.21.0.7>,none}],"));
 }
 
-TEST_CASE("global: no first join begins while the VM holds the joins") {
-  member_of s({"app@h"});
-  s.feed(global::hold_joins{true});
-  s.feed(global::node_up{etf::atom("q@h"), 7});
-  auto const session = s.my_tag();
-  s.hears("q@h", init_connect_of("q@h"));
-  s.pass(5s);
-  CHECK_FALSE(s.did("set_lock"));
-  s.hears("q@h", fmt::format("{{'$gen_cast',{{lock_set,#Pid<q@h.2.0.7>,true,[],{}}}}}", session));
-  CHECK(s.did("{lock_set,#Pid<m@h.2.0.7>,false,"));
-
-  SUBCASE("the VM has compared its names") { s.feed(global::hold_joins{false}); }
-  SUBCASE("the VM has joined another node") { s.join("p@h"); }
-  SUBCASE("the VM is lost") { s.feed(global::node_down{etf::atom("app@h")}); }
-  s.pass(2s);
-  CHECK(s.did("set_lock"));
-}
-
 TEST_CASE("global: a locker that waits in a session that this node has dropped is refused, and reconnected") {
   member_of s({"p@h"});
   s.hears("p@h", "{'$gen_cast',{lock_set,#Pid<p@h.2.0.7>,true,[],5}}");

@@ -17,7 +17,7 @@
 
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, tell_node/2]).
 -export([call_once/1, try_call/2, try_ask/2, receive_any/3, again/2, within/1, deferred/0]).
--export([hello/0, entries/1, parts/2, check_claims/2, hold_joins/1, global_outsiders/0, vm_joins/2, expel/1]).
+-export([hello/0, entries/1, parts/2, check_claims/2, global_outsiders/0, vm_joins/2, expel/1]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
 -export([native_position/1, native_position/2]).
 -export([drain/1, undrain/0, log/3]).
@@ -299,9 +299,6 @@ parts(Items, Max) ->
 
 -spec check_claims(SharesGlobal :: boolean(), Holders :: [node()]) -> request().
 check_claims(SharesGlobal, Holders) -> {check_claims, SharesGlobal, Holders}.
-
--spec hold_joins(boolean()) -> request().
-hold_joins(IsHeld) -> {hold_joins, IsHeld}.
 
 -spec global_outsiders() -> request().
 global_outsiders() -> global_outsiders.
