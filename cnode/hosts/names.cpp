@@ -355,7 +355,6 @@ void names::ask(global::request request, done told) const {
 
 void names::withdraw(global::withdrawal const& what) const { all_->handle(what); }
 
-
 void names::check_claims(global::claims_check const& what) const { all_->handle(what); }
 
 std::optional<etf::term> names::list_claims(etf::view arguments) const {

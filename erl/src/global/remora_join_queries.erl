@@ -145,22 +145,22 @@ conflicts(Node, OwnNames, Members) ->
     end.
 
 describe(Node, Shared, Members) ->
-    Rivals = [{Own, Holder} || {Own, {ok, Holder}} <- holders_on(Node, Shared, infinity),
+    Rivals = [{Own, Holder} || {Own, {ok, Holder}} <- holders_on(Node, Shared),
                                is_pid(Holder), node(Holder) =/= node()],
     Hosts = lists:usort([node(Holder) || {_, Holder} <- Rivals]),
     Ranks = maps:from_list([{Host, rank(Host)} || Host <- [node() | Hosts]]),
     Contested = [Own || {Own, _} <- Rivals],
     Copies = [{Own, Member} || Member <- remora_global:connected(Members),
-                               {Own, {ok, Pid}} <- holders_on(Member, Contested, ?ASK_MS),
+                               {Own, {ok, Pid}} <- holders_on(Member, Contested),
                                Pid =:= element(2, Own)],
     CopiesOf = maps:groups_from_list(fun({Own, _}) -> Own end, fun({_, On}) -> On end, Copies),
     [#{own => Own, holder => Holder, copies => maps:get(Own, CopiesOf, []),
        ours => map_get(node(), Ranks), theirs => map_get(node(Holder), Ranks)}
      || {Own, Holder} <- Rivals].
 
-holders_on(Node, OwnNames, Timeout) ->
+holders_on(Node, OwnNames) ->
     Lookups = [{Node, {global, whereis_name, [Name]}} || {Name, _, _} <- OwnNames],
-    lists:zip(OwnNames, remora_erpc:call_all(Lookups, Timeout)).
+    lists:zip(OwnNames, remora_erpc:call_all(Lookups, infinity)).
 
 rank(Node) ->
     Questions = [{remora_state, early_names, []}, {erlang, system_info, [start_time]},
