@@ -303,7 +303,7 @@ check_claims(SharesGlobal, Holders) -> {check_claims, SharesGlobal, Holders}.
 -spec global_outsiders() -> request().
 global_outsiders() -> global_outsiders.
 
--spec vm_joins(Waiting :: [node()], IsJoining :: boolean()) -> request().
+-spec vm_joins(Waiting :: [node()], IsJoining :: boolean() | joined) -> request().
 vm_joins(Waiting, IsJoining) -> {vm_joins, Waiting, IsJoining}.
 
 -spec expel(node()) -> request().
