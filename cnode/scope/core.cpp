@@ -46,6 +46,7 @@ std::optional<base::time_point> core::next_deadline() const {
     at(p.ask_vm_at);
     at(p.ack_at);
     at(p.retry_at);
+    at(owners_due(p));
     if (p.sweep) at(now_);
   });
   return when;
@@ -62,6 +63,7 @@ void core::on(tick const& /*e*/) {
     if (p.ask_vm_at && now_ >= *p.ask_vm_at) ask_vm_of(p);
     if (p.ack_at && now_ >= *p.ack_at) acknowledge(p, true);
     if (p.retry_at && now_ >= *p.retry_at) retry(p);
+    if (auto const due = owners_due(p); due && now_ >= *due) ask(p);
     if (p.sweep) sweep(p);
     forget_if_empty(p);
   });

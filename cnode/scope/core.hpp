@@ -218,6 +218,7 @@ private:
 
   // following.cpp: theirs
   void on(peer& p, owners const& m);
+  std::optional<base::time_point> owners_due(peer const& p) const;
   void on(peer& p, log_begins const& m);
   bool may_speak_for(peer const& p, std::string_view vm);
   void on(peer& p, ops const& m);

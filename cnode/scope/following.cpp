@@ -16,6 +16,7 @@ constexpr std::size_t ack_every = 16; // messages; a window has more
 constexpr auto ack_pause = std::chrono::milliseconds(100);
 constexpr auto retry_backoff_min = std::chrono::milliseconds(500); // It is below the default claim_wait.
 constexpr base::duration retry_backoff_max = std::chrono::seconds(30);
+constexpr auto unmet_owners_interval = std::chrono::seconds(2);
 
 // Is the entry still the claim that was made with this stamp, and shown to nobody?
 bool still_waits(entry const& e, owner_id owner, std::uint64_t stamp) {
@@ -54,8 +55,15 @@ void core::stop_following(peer& p) {
   if (std::exchange(p.fetching, std::nullopt)) p.incarnation = 0;
 }
 
+// A peer names a dead owner until their connection times out, and only a new answer shows that it has.
+std::optional<base::time_point> core::owners_due(peer const& p) const {
+  if (p.unmet_owners.empty() || !follows(p.node)) return std::nullopt;
+  return p.owners_named_at + unmet_owners_interval;
+}
+
 void core::on(peer& p, owners const& m) {
   p.unmet_owners.clear();
+  p.owners_named_at = now_;
   auto nodes = m.nodes;
   while (auto const item = nodes.next()) {
     auto const name = item->atom_text();

@@ -51,6 +51,7 @@ struct core::peer {
   base::duration retry_backoff{};
   base::time_point asked_at{};           // Retries do not move it.
   std::vector<etf::atom> unmet_owners{}; // Its answer has named these, and they are not connected.
+  base::time_point owners_named_at{};
   etf::atom vm{};
   std::uint64_t incarnation = 0;
   std::uint64_t seq = 0;

@@ -40,6 +40,23 @@ TEST_CASE("scope: an owner that was declared dead is named for as long as it is 
   CHECK(c.at("new").is_whole());
 }
 
+TEST_CASE("scope: a newcomer becomes whole by itself when its peer has lost an owner that it never met") {
+  scope_cluster c({"a", "dead"});
+  c.join("dead", "room", 1);
+  c.join("a", "room", 1);
+  c.run();
+  c.start("new");
+  c.connect("new", "a");
+  c.run();
+  c.take("new");
+  c.pass(60s);
+  CHECK_FALSE(c.at("new").is_whole());
+  c.end("dead");
+  c.pass(3s);
+  CHECK(c.at("new").is_whole());
+  CHECK(c.take("new").empty());
+}
+
 TEST_CASE("scope: a recheck notices a connection that has stalled, and causes no event") {
   scope_cluster c({"a", "b"});
   c.join("b", "room", 1);
