@@ -77,7 +77,7 @@ constexpr std::array all{
     request{"discovery", 2, allowed::owner, "{discovery, What}", "as door/discovery.cpp says", "status"},
     request{"membership", 2, allowed::owner, "{membership, What}", "as door/membership.cpp says",
             "members metrics health"},
-    request{"vm_joins", 3, allowed::owner, "{vm_joins, [Node], IsJoining}", "ok"},
+    request{"vm_joins", 3, allowed::owner, "{vm_joins, [Node], true | false | joined}", "ok"},
     request{"expel", 2, allowed::owner, "{expel, Node}", "true | false, as door/expulsion.cpp says"},
     request{"election", 2, allowed::owner, "{election, What}", "as door/election.cpp says", "status leader"},
     request{"shards", 7, allowed::owner, "{shards, Kind, Count, Hosts, Seen, [Stopping], Entities}",
@@ -86,6 +86,8 @@ constexpr std::array all{
             "ok; a host that cannot start entities gives up its shards"},
     request{"scope_progress", 3, allowed::owner, "{scope_progress, StreamVersion, [ConnectedNode] | any}",
             "ok; a new host gets shards when its VM has its scopes, and reaches their members"},
+    request{"has_caught_up", 3, allowed::owner, "{has_caught_up, FromVm, [ConnectedNode] | any}",
+            "true | false; a singleton moves to a preferred node that has the global names and its scopes"},
     request{"entity_troubles", 3, allowed::owner, "{entity_troubles, Kind, Troubles}",
             "ok; door/shards.cpp has the map"},
 };

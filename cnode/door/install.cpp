@@ -20,7 +20,7 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_application(requests, out.application, out.scopes, out.election);
   install_companions(node, requests, out.application, out.gateway, out.names);
   install_membership(node, requests, out.membership, out.given);
-  install_expulsion(node, requests, out.membership, out.gateway);
+  install_expulsion(node, requests, out.membership, out.gateway, out.shards);
   install_election(requests, out.election, out.given);
   install_shards(requests, out.shards);
   auto const logged = std::make_shared<logged_entry>();

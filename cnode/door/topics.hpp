@@ -26,7 +26,7 @@ void install_entries(router& requests, hosts::scopes const& s, hosts::groups con
 void install_feeds(node::core& node, router& requests, hosts::groups g, std::optional<hosts::names> const& n,
                    std::optional<hosts::gateway> const& way = {});
 void install_expulsion(node::core& node, router& requests, hosts::membership const& m,
-                       hosts::gateway const& way);
+                       hosts::gateway const& way, hosts::shards const& s);
 void install_gateway(router& requests, hosts::gateway const& way, std::optional<hosts::names> const& n);
 void install_groups(node::core& node, router& requests, hosts::groups const& g);
 void install_log(router& requests);

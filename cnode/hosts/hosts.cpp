@@ -178,8 +178,8 @@ all install(node::core& node, begin const& now) {
           .election = election,
           .drainer = hosts::drainer(node, membership, election),
           .scopes = scopes,
-          .gateway = hosts::gateway(node),
-          .shards = hosts::shards(node, election, scopes)};
+          .gateway = hosts::gateway(node)};
+  out.shards = hosts::shards(node, election, scopes, out.discoverer);
   out.groups.set_gateway(out.gateway);
   out.discoverer.set_gateway(out.gateway);
   out.scopes.set_gateway(out.gateway);
@@ -195,6 +195,7 @@ all install(node::core& node, begin const& now) {
     out.names->set_gateway(out.gateway);
     out.discoverer.set_names(*out.names);
     out.membership.set_names(*out.names);
+    out.shards.set_names(*out.names);
     out.application.observe_hanging([names = *out.names](bool hangs) { names.set_app_hangs(hangs); });
   }
   introduce(node, out);

@@ -16,12 +16,17 @@ static_assert(shard::names_max == raft::limits{}.names_max);
 constexpr auto troubles_valid_for = std::chrono::seconds(5); // The VM repeats them each second.
 
 struct shards::shared : peer_host {
-  shared(node::core& node, hosts::election e, hosts::scopes s)
+  shared(node::core& node, hosts::election e, hosts::scopes s, hosts::discoverer d)
       : peer_host(node, "remora_shards", "remora_shard", "remora_shards:init/1"), election(std::move(e)),
-        scopes(std::move(s)) {}
+        scopes(std::move(s)), discoverer(std::move(d)) {}
 
   hosts::election election;
   hosts::scopes scopes;
+  hosts::discoverer discoverer;
+  std::optional<hosts::names> names{};
+  shard::joins vm_joins{};
+  bool has_discovered =
+      false; // The status of discovery grows with the cluster, so it is read only until then.
   std::function<std::uint64_t()> sent_version = [] { return std::uint64_t{0}; };
   std::optional<progress> vm_progress{};
   std::optional<core_host<shard::core, shard::effects>> run{};
@@ -114,13 +119,29 @@ struct shards::shared : peer_host {
 
   bool is_own(election::holding const& h) const { return running() && h.pid == self().pid(); }
 
-  // A broadcast goes from VM to VM, so it is lost if the member's VM hangs before the two have met.
+  // A broadcast goes from VM to VM, so it is lost if the member's VM hangs before the two have met. VMs that discovery leaves
+  // unconnected may never meet.
+  bool has_scopes(std::optional<std::set<etf::atom>> const& connected) const {
+    return scopes.are_whole() &&
+           (!connected || discoverer.connects_only_companions() || scopes.are_all_vms_among(*connected));
+  }
+
   shard::replica replica() const {
-    shard::replica now{
-        .scopes = scopes.count(), .is_whole = scopes.are_whole(), .sent_version = sent_version()};
-    if (!vm_progress) return now;
-    now.read_version = vm_progress->read_version;
-    if (vm_progress->connected && !scopes.are_all_vms_among(*vm_progress->connected)) now.is_whole = false;
+    shard::replica now{.scopes = scopes.count(), .sent_version = sent_version()};
+    now.is_whole = vm_progress ? has_scopes(vm_progress->connected) : scopes.are_whole();
+    if (vm_progress) now.read_version = vm_progress->read_version;
+    return now;
+  }
+
+  bool is_in_first_round() {
+    if (has_discovered || !discoverer.configured()) return false;
+    has_discovered = discoverer.has_tried_all();
+    return !has_discovered && discoverer.status().now == discovery::status::state::running;
+  }
+
+  shard::joins joins() {
+    auto now = vm_joins;
+    now.is_companion_joining = (names && !names->joined()) || is_in_first_round();
     return now;
   }
 
@@ -135,8 +156,8 @@ struct shards::shared : peer_host {
   }
 };
 
-shards::shards(node::core& node, hosts::election election, hosts::scopes scopes)
-    : all_(std::make_shared<shared>(node, election, std::move(scopes))) {
+shards::shards(node::core& node, hosts::election election, hosts::scopes scopes, hosts::discoverer discoverer)
+    : all_(std::make_shared<shared>(node, election, std::move(scopes), std::move(discoverer))) {
   std::weak_ptr const weak(all_);
   election.observe_running([weak](bool on) {
     if (auto const us = weak.lock()) us->election_runs(on);
@@ -155,16 +176,26 @@ shards::shards(node::core& node, hosts::election election, hosts::scopes scopes)
   });
 }
 
+void shards::set_names(hosts::names names) { all_->names = std::move(names); }
 void shards::set_sent_version(std::function<std::uint64_t()> current) {
   all_->sent_version = std::move(current);
 }
 void shards::report_progress(progress now) { all_->vm_progress = std::move(now); }
+
+void shards::report_joins(shard::joins::stage stage, std::set<std::string> waiting) {
+  all_->vm_joins = {stage, std::move(waiting)};
+}
+
+bool shards::has_caught_up(std::string const& from_vm, std::optional<std::set<etf::atom>> const& connected) {
+  return shard::has_names_of(from_vm, all_->joins()) && all_->has_scopes(connected);
+}
 
 void shards::report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told) {
   all_->start();
   all_->later([&us = *all_, r = std::move(r), from, told = std::move(told)]() mutable {
     r.lease = us.lease_of(r.kind);
     r.replica = us.replica();
+    r.joins = us.joins();
     us.answer_to = std::move(told);
     us.handle(r);
     if (us.run->core.is_used(r.kind)) us.reporters.insert_or_assign(r.kind, from);

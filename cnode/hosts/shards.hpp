@@ -2,7 +2,9 @@
 // starts with the election, because any node can become the leader.
 #pragma once
 
+#include "hosts/discovery.hpp"
 #include "hosts/election.hpp"
+#include "hosts/names.hpp"
 #include "hosts/scopes.hpp"
 #include "node/core.hpp"
 #include "shard/types.hpp"
@@ -19,7 +21,8 @@ class shards {
 public:
   shards() =
       default; // It belongs to no node, and is there for code that names the other members of hosts::all.
-  shards(node::core& node, hosts::election election, hosts::scopes scopes);
+  shards(node::core& node, hosts::election election, hosts::scopes scopes, hosts::discoverer discoverer);
+  void set_names(hosts::names names);
 
   // What a VM reports while it catches up with its scopes. One that does not connect to all others names no nodes.
   struct progress {
@@ -28,6 +31,9 @@ public:
   };
   void set_sent_version(std::function<std::uint64_t()> current);
   void report_progress(progress now);
+  void report_joins(shard::joins::stage stage, std::set<std::string> waiting);
+  // Whether a singleton may move here from `from_vm`, once this node's VM has read the stream so far.
+  bool has_caught_up(std::string const& from_vm, std::optional<std::set<etf::atom>> const& connected);
 
   // `from` gets the atom `remora_shards_changed` when it should report again.
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);

@@ -24,11 +24,13 @@ void core::on(tick const&, effects& out) {
 
 // ---- the election
 
-void core::on(leader_changed const& e, effects&) {
+// The new leader has ignored this node's messages if it did not know their kind when it connected.
+void core::on(leader_changed const& e, effects& out) {
   has_election_ = true;
   leader_ = e;
   led_since_ = now_;
   for (auto& [kind, state] : kinds_) {
+    if (state.holder && !e.node.empty() && e.node != node_) state.holder->repeat_catching_up(e.node, out);
     state.planner.reset();
     state.has_changed = true;
   }
@@ -134,7 +136,7 @@ void core::on(report const& e, effects& out) {
   if (!state.holder) state.holder.emplace(e, (random_.next() >> 16U) + 1);
   auto const effects_before = out.size();
   state.holder->await_vm(is_alone_);
-  state.holder->reported(e, now_, out);
+  state.holder->reported(e, state.table, now_, out);
   // An idle report changes nothing, and must not cost a pass over the table.
   if (state.has_changed || out.size() > effects_before || !state.holder->is_current(e))
     reconcile(e.kind, state, out);

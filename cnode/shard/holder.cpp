@@ -31,13 +31,14 @@ void holder::release_if(auto const& is_done, effects& out) {
   });
 }
 
-void holder::reported(report const& r, base::time_point now, effects& out) {
+void holder::reported(report const& r, table const& rows, base::time_point now, effects& out) {
   prolong(now + std::max<base::duration>(r.lease, silence_min));
   if (r.entities != last_.entities && !census_at_) census_at_ = now + census_delay;
   last_ = r;
   is_awake_ = true;
   if (!r.hosts) withdraw_host(out);
   catch_up_.observe(r.replica, is_host_);
+  has_names_ = has_names_of_owners(rows, r.vm, r.joins);
   tell_catching_up(out); // The leader has to know before this node is a host.
   if (r.hosts && !fitness_.is_resting() && !std::exchange(is_campaigning_, true))
     out.emplace_back(campaign{host_name()});
@@ -103,17 +104,22 @@ void holder::release_all(effects& out) {
   withdraw_host(out);
   release_if([](number, shard_state const&) { return true; }, out);
   catch_up_ = {};
+  has_names_ = true;
   tell_catching_up(out);
 }
 
 void holder::tell_catching_up(effects& out) {
-  bool const is_pending = last_.hosts && catch_up_.is_pending();
+  bool const is_pending = last_.hosts && (catch_up_.is_pending() || !has_names_);
   if (std::exchange(told_catching_up_, is_pending) != is_pending)
     out.emplace_back(send{{}, wire::write(wire::catching_up{last_.kind, is_pending})});
 }
 
-void holder::peer_came(std::string const& node, base::time_point now, effects& out) {
+void holder::repeat_catching_up(std::string const& node, effects& out) const {
   if (told_catching_up_) out.emplace_back(send{node, wire::write(wire::catching_up{last_.kind, true})});
+}
+
+void holder::peer_came(std::string const& node, base::time_point now, effects& out) {
+  repeat_catching_up(node, out);
   if (last_.entities != 0 || starts() != start_record{}) census_at_ = now + census_delay;
 }
 

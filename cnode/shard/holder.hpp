@@ -31,7 +31,7 @@ public:
   void await_vm(bool is_on) { awaits_vm_ = is_on; }
   void prolong(base::time_point until) { expires_ = std::max(expires_, until); }
 
-  void reported(report const& r, base::time_point now, effects& out);
+  void reported(report const& r, table const& rows, base::time_point now, effects& out);
   void reported(starts_reported const& e, base::time_point now) { fitness_.record(e, now); }
   void assigned(wire::assignment const& a, base::time_point now, effects& out);
   void held(election_name const& name, std::uint64_t token, effects& out);
@@ -40,6 +40,7 @@ public:
   void election_stopped(effects& out);
   void release_all(effects& out);
   void peer_came(std::string const& node, base::time_point now, effects& out);
+  void repeat_catching_up(std::string const& node, effects& out) const;
 
   // It follows all of the above, and each change of the table. `obstacle` says why no leader can assign shards.
   void reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out);
@@ -91,6 +92,7 @@ private:
   fitness fitness_;
   start_record told_starts_;
   catch_up catch_up_;
+  bool has_names_ = true;
   bool told_catching_up_ = false;
   std::optional<base::time_point> census_at_;
   base::time_point problem_since_{};

@@ -41,7 +41,6 @@ planner::assignments planner::plan(table const& rows, base::time_point now,
     return !hosts_.contains(one.second.to) || (owner != nullptr && owner->token != one.second.from_token);
   });
   waits_until_.reset();
-  note_late_hosts(rows, now);
   if (!hosts_.empty() && (rows.has_had_owners() || has_waited(cold_start_time(), now)))
     choose_moves(rows, now);
 
@@ -68,14 +67,8 @@ void planner::note_hosts(table const& rows, base::time_point now) {
 }
 
 // At a cold start, every host is a moment from catching up, and the first one must not get all shards.
-void planner::note_late_hosts(table const& rows, base::time_point now) {
-  std::erase_if(joined_at_, [&](auto const& one) { return !hosts_.contains(one.first); });
-  late_hosts_.clear();
-  for (auto const& host : hosts_) {
-    auto const joined = joined_at_.try_emplace(host, now).first->second;
-    if (rows.has_had_owners() && rows.is_catching_up(host) && !has_waited(joined + catch_up_max, now))
-      late_hosts_.insert(host);
-  }
+bool planner::is_late(table const& rows, std::string const& host) {
+  return rows.has_had_owners() && rows.is_catching_up(host);
 }
 
 bool planner::has_waited(base::time_point until, base::time_point now) {
@@ -130,7 +123,7 @@ planner::shares::value_type& planner::next_owner(table const& rows, shares& all)
   return *std::ranges::min_element(all, {}, [&](auto const& one) {
     auto const size = one.second.size();
     bool const is_preferred = new_hosts_.contains(one.first) && size * all.size() < std::size_t{2} * count_;
-    return std::tuple(is_full_for_trial(rows, one), late_hosts_.contains(one.first), !is_preferred, size,
+    return std::tuple(is_full_for_trial(rows, one), is_late(rows, one.first), !is_preferred, size,
                       mix_text(seed, one.first));
   });
 }
@@ -141,7 +134,7 @@ void planner::rebalance(table const& rows, shares& all, base::time_point now) {
   while (std::cmp_less(std::ranges::count_if(moves_, is_active), moves_max)) {
     auto& [node, least] = next_owner(rows, all);
     auto& most = std::ranges::max_element(all, {}, [](auto const& one) { return one.second.size(); })->second;
-    if (most.size() <= least.size() + 1 || late_hosts_.contains(node)) return;
+    if (most.size() <= least.size() + 1 || is_late(rows, node)) return;
     auto const shard = std::ranges::max_element(
         most, {}, [&](number one) { return moves_.contains(one) ? 0 : rows.owner(one)->token; });
     if (moves_.contains(*shard)) return;

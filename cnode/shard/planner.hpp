@@ -35,7 +35,8 @@ private:
   using shares = std::map<std::string, std::vector<number>>;
 
   void note_hosts(table const& rows, base::time_point now);
-  void note_late_hosts(table const& rows, base::time_point now);
+  // A late host gets only the shards that no other host can take.
+  static bool is_late(table const& rows, std::string const& host);
   bool has_waited(base::time_point until, base::time_point now);
   base::time_point cold_start_time() const;
   table::row const* staying_owner(table const& rows, number shard) const;
@@ -50,9 +51,6 @@ private:
   base::time_point table_is_whole_at_;
   number count_ = 0;
   std::set<std::string> hosts_;
-  std::map<std::string, base::time_point> joined_at_; // It has the same nodes.
-  // Their scopes have yet to catch up, so they get only the shards that no other host can take.
-  std::set<std::string> late_hosts_;
   base::time_point first_joined_{};
   base::time_point last_joined_{};
   std::set<std::string> new_hosts_; // It is empty outside a rolling deploy.

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -24,8 +25,6 @@ inline constexpr number count_max = 1'024;
 inline constexpr std::size_t moves_max = 4;        // So many shards of a kind are rebalanced at a time.
 inline constexpr std::size_t failed_keys_max = 16; // It limits one report of starts.
 inline constexpr auto census_delay = std::chrono::seconds(2);
-// The leader waits so long for a new host's scopes.
-inline constexpr auto catch_up_max = std::chrono::seconds(30);
 
 // How the starts of entities go on a host (fitness.hpp).
 struct start_record {
@@ -68,6 +67,18 @@ struct replica {
   bool is_whole = true;
   std::uint64_t sent_version = 0;
   std::optional<std::uint64_t> read_version{}; // Packages before 0.8.0 do not report it.
+};
+
+// How far this node has come in joining the cluster's `global` (catch_up.hpp).
+struct joins {
+  enum class stage : std::uint8_t {
+    apart,   // The VM joins no node: it has met none yet, or takes no part in `global`.
+    joining, // Its first joins are under way.
+    joined
+  };
+  stage vm = stage::apart;
+  std::set<std::string> waiting{};   // The VM's joins with these nodes have begun, and not ended.
+  bool is_companion_joining = false; // Its own first joins are under way, or discovery's first round.
 };
 
 // ---- events
@@ -117,7 +128,8 @@ struct report {
   std::vector<number> stopping{}; // These shards are not to run in that view, and still have processes.
   std::uint64_t entities = 0;
   base::duration lease{};   // The adapter fills in how long all of core::leased() are guaranteed.
-  shard::replica replica{}; // It fills this in too.
+  shard::replica replica{}; // It fills this in too, and the next.
+  shard::joins joins{};
 };
 struct losses { // These are totals since the VM started the kind.
   std::uint64_t forced_stops = 0;

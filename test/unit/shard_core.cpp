@@ -200,6 +200,34 @@ TEST_CASE("shard core: a new host catches up when its VM has read a copy that wa
   CHECK(is_catching_up({2, false, 70, 70}));
 }
 
+TEST_CASE("shard core: a host catches up until it has the global names of those that own shards") {
+  using enum shard::joins::stage;
+  subject s;
+  s.become_host();
+  s.tell(shard::name_led{"$remora/host/2/owner@h/k", "b@h", 2});
+  s.tell(shard::name_led{"$remora/shard/2/0/k", "b@h", 3});
+  s.tell(shard::name_led{"$remora/host/2/newcomer@h/k", "c@h", 4});
+  auto const is_catching_up = [&](shard::joins const& now) {
+    return s.view({.kind = "k", .count = 2, .vm = "vm@h", .creation = 1, .hosts = true, .joins = now})
+        .is_catching_up;
+  };
+  CHECK(is_catching_up({.vm = joining}));
+  CHECK(is_catching_up({.vm = apart, .is_companion_joining = true}));
+  CHECK_FALSE(is_catching_up({.vm = apart})); // It has `connect_all false`, or only such peers.
+  CHECK_FALSE(is_catching_up({.vm = joined, .is_companion_joining = true})); // The companion has restarted.
+  CHECK_FALSE(is_catching_up({joined, {"newcomer@h", "visitor@h"}}));
+  CHECK(is_catching_up({joined, {"owner@h"}})); // It has joined only the newcomer.
+  SUBCASE("an owner that lacks the names itself holds up nobody") {
+    s.tell(shard::message{"b@h", shard::wire::write(shard::wire::catching_up{"k", true})});
+    CHECK_FALSE(is_catching_up({joined, {"owner@h"}}));
+  }
+  SUBCASE("owners do not wait for each other") {
+    s.win("$remora/shard/2/1/k", 5);
+    CHECK_FALSE(is_catching_up({joined, {"owner@h"}}));
+    CHECK(is_catching_up({joining, {"owner@h"}}));
+  }
+}
+
 TEST_CASE("shard core: the leader hears that a host catches up before its campaign, and on each connection") {
   subject s;
   s.tell(shard::leader_changed{"b@h"});
@@ -212,6 +240,9 @@ TEST_CASE("shard core: the leader hears that a host catches up before its campai
   auto const again = s.feed<shard::send>(shard::peer_up{"b@h"}).at(0);
   CHECK(again.node == "b@h");
   CHECK(again.bytes == pending);
+  auto const to_next_leader = s.feed<shard::send>(shard::leader_changed{"c@h"}).at(0);
+  CHECK(to_next_leader.node == "c@h");
+  CHECK(to_next_leader.bytes == pending);
   CHECK(s.feed<shard::send>(shard::vm_ended{}).at(0).bytes ==
         shard::wire::write(shard::wire::catching_up{"k", false}));
 }

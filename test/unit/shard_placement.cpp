@@ -115,17 +115,16 @@ TEST_CASE("shard placement: a host on trial gets four shards") {
   CHECK(c.is_even());
 }
 
-TEST_CASE("shard placement: a host gets shards for balance when it has caught up, or after 30 s") {
-  for (bool const catches_up : {true, false}) {
+TEST_CASE("shard placement: a host gets shards for balance when it has caught up, however late") {
+  for (auto const delay : {1s, 29s, 600s}) {
     obedient_hosts c(3);
     c.rows.set_catching_up("3", true);
-    c.pass(5min); // The time of a partition does not count.
     c.join(3);
-    c.pass(29s);
+    c.pass(delay);
     CHECK(c.moved_to.empty());
-    CHECK(c.planner.next_deadline() == c.now + 1s);
-    if (catches_up) c.rows.set_catching_up("3", false);
-    c.pass(catches_up ? 900ms : 2s);
+    CHECK_FALSE(c.planner.next_deadline());
+    c.rows.set_catching_up("3", false);
+    c.pass(900ms);
     CHECK(c.is_even());
   }
 }

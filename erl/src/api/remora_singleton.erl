@@ -32,7 +32,8 @@
 %%% <li>`mailbox': `queue' (the default) or `direct', as for {@link remora_entity}.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
-%%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.</li>
+%%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list. A node is preferred only once it has the
+%%%     global names and its native scopes.</li>
 %%% </ul>
 -module(remora_singleton).
 -behaviour(gen_server).
@@ -67,6 +68,8 @@
 -define(BETTER_MAX_MS, 300_000). % where it does not stay there, twice as long each time, up to this
 -define(STAYS_MS, 60_000).
 -define(BETTER_LOOK_MS, 500).
+%% The holder has stopped waiting by then, so it does not take a slow companion for a refusal.
+-define(CAUGHT_UP_MS, 300).
 -define(HEARSAY_MS, 20).    % for news of the election to come around
 -define(CALL_MS, 5_000).
 
@@ -279,8 +282,9 @@ set_timer(Ms, What, State) -> State#state{timer = erlang:start_timer(Ms, self(),
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(status, _From, State) -> {reply, said(State), State};
 handle_call({handed_over, Token, Term}, _From, State) -> {reply, ok, keep_handover(Token, Term, State)};
-handle_call({would_run, Instead}, _From, #state{status = Status} = State) ->
-    {reply, not ?IS_ACTIVE(Status) andalso rank(node(), State) < rank(Instead, State), State};
+handle_call({would_run, Instead}, {Holder, _}, #state{status = Status} = State) ->
+    IsBetter = not ?IS_ACTIVE(Status) andalso rank(node(), State) < rank(Instead, State),
+    {reply, IsBetter andalso has_caught_up(node(Holder)), State};
 handle_call(step_aside, _From, #state{turn = Turn, status = {waits, elsewhere}} = Before) ->
     State = campaign_with(none, Before#state{turn = none, status = aside}),
     remora_turn_server:tell(Turn, stop),
@@ -359,7 +363,7 @@ on({failed, _, Why}, #state{turn = Turn, status = Status} = State) when is_pid(T
 on({campaigning, _}, #state{status = Status} = State) when not ?IS_ACTIVE(Status) ->
     enlist(State#state{status = {waits, elsewhere}});
 %% It campaigns again, and its companion lets it win if the node stays after all.
-on({asked_back, _}, State) -> give_away(remora_preference:best(others(State)), "this node drains", State);
+on({asked_back, _}, State) -> give_away(successors(State), "this node drains", State);
 on({led, _, Node, Token}, #state{status = Status} = Before) ->
     State = case Node =:= atom_to_binary(remora_state:companion()) of
                 true -> Before;
@@ -452,7 +456,7 @@ format_status(Status) -> Status.
 
 end_turn(#state{turn = none}) -> ok;
 end_turn(#state{name = Name, turn = Turn, status = Status} = State) ->
-    stop_turn([Pid || ?IS_ACTIVE(Status), Pid <- remora_preference:best(others(State))], State),
+    stop_turn([Pid || ?IS_ACTIVE(Status), Pid <- successors(State)], State),
     receive {'DOWN', _, process, Turn, _} -> ok end,
     _ = ?IS_ACTIVE(Status) andalso remora_door:call(remora_door:resign_name(Name, Turn), ?RESIGN_MS),
     ok.
@@ -466,6 +470,20 @@ rank(Node, #state{options = #{prefer := Prefer}}) -> remora_preference:rank(Node
 %% Those that would run it, on nodes that are there; with their ranks. Without preferences nobody is better.
 others(#state{options = #{prefer := []}}) -> [];
 others(State) -> [{rank(node(Pid), State), Pid} || Pid <- waiting_others(State), remora_preference:is_there(node(Pid))].
+
+%% A preferred node that has yet to catch up says that it is no better than an unlisted one.
+-spec successors(#state{}) -> [pid()].
+successors(State) ->
+    Others = others(State),
+    Preferred = [Pid || {Rank, Pid} <- Others, Rank < rank(nonode@nohost, State)],
+    Answers = remora_turn_server:ask_all(Preferred, {would_run, nonode@nohost}),
+    IsWilling = fun({_Rank, Pid}) -> not lists:member({Pid, {reply, false}}, Answers) end,
+    remora_preference:best(lists:filter(IsWilling, Others)).
+
+%% The answer comes after the replica has the entries that it vouches for.
+-spec has_caught_up(HolderNode :: node()) -> boolean().
+has_caught_up(Node) ->
+    remora_write:ask(remora_door:has_caught_up(Node), ?CAUGHT_UP_MS) =:= {ok, true}.
 
 better_again(_, #state{options = #{prefer := []}} = State) -> State;
 better_again(Known, State) -> set_timer(?BETTER_LOOK_MS, better, State#state{better = Known}).
@@ -483,8 +501,10 @@ look_for_better(#state{better = Before, pause = Pause} = State) ->
     {Now, Own} = {erlang:monotonic_time(millisecond), rank(node(), State)},
     Better = [{Rank, Pid} || {Rank, Pid} <- others(State), Rank < Own],
     Known = maps:from_list([{Pid, maps:get(Pid, Before, Now)} || {_, Pid} <- Better]),
-    Ready = remora_preference:best([One || {_, Pid} = One <- Better, Now - maps:get(Pid, Known) >= Pause]),
-    case [Pid || {Pid, {reply, true}} <- remora_turn_server:ask_all(Ready, {would_run, node()})] of
+    Steady = [Pid || {_, Pid} <- Better, Now - maps:get(Pid, Known) >= Pause],
+    Answers = remora_turn_server:ask_all(Steady, {would_run, node()}),
+    IsWilling = fun({_Rank, Pid}) -> lists:member({Pid, {reply, true}}, Answers) end,
+    case remora_preference:best(lists:filter(IsWilling, Better)) of
         [] -> better_again(Known, State);
         [First | _] = To ->
             give_away(To, ["it moves to ", atom_to_binary(node(First)), ", which is preferred"], State#state{gave = Now})
