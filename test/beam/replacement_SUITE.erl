@@ -9,7 +9,9 @@
 -define(SHARDS, 12).
 -define(PREFER, [{metadata, role, new}, {metadata, role, spare}]).
 
-cases() -> [newcomer_waits_for_the_names, drain_ends_without_the_names, hosts_outside_global].
+cases() ->
+    [newcomer_waits_for_the_names, newcomers_join_each_other_first, drain_ends_without_the_names,
+     hosts_outside_global].
 
 peers() -> [#{}].
 
@@ -48,10 +50,24 @@ newcomer_waits_for_the_names(Config) ->
     await_singleton(First, New),
     ?assertEqual({ok, Service}, rcall(First, remora_singleton, call, [only, found_at_start])).
 
+newcomers_join_each_other_first(Config) ->
+    First = host(Config, spare, []),
+    register_service([First, vm(Config, plain)]),
+    await_shares(First, [First]),
+    await_singleton(First, First),
+    Lock = shim_ct:lock_global(First),
+    New = boot(Config),
+    shim_ct:await_global([New, vm(Config, plain)]),
+    start(Config, New, new, [First]),
+    await_refusals(New),
+    ?assertEqual({0, 0}, {share(First, New), starts(New)}),
+    ok = rcall(First, shimnode, kill, [[Lock]]),
+    await_shares(First, [First, New]),
+    await_singleton(First, New).
+
 drain_ends_without_the_names(Config) ->
     First = host(Config, spare, []),
-    Visitor = vm(Config, plain),
-    register_service([First, Visitor]),
+    register_service([First, vm(Config, plain)]),
     await_shares(First, [First]),
     await_singleton(First, First),
     shim_ct:lock_global(First),
@@ -81,11 +97,15 @@ hosts_outside_global(Config) ->
 
 %% ---- The cluster --------------------------------------------------------------------------------
 
-%% The first host is the only voter.
-host(Config, Role, Others) ->
-    Boot = shim_ct:peer_opts(?MODULE),
+host(Config, Role, Others) -> start(Config, boot(Config), Role, Others).
+
+boot(Config) ->
+    Options = shim_ct:peer_opts(?MODULE),
     Arguments = proplists:get_value(otp_args, Config, []),
-    Vm = patient_cluster:keep(shim_ct:start_vm(Config, "vm", Boot#{otp_args => Arguments})),
+    patient_cluster:keep(shim_ct:start_vm(Config, "vm", Options#{otp_args => Arguments})).
+
+%% The first host is the only voter.
+start(Config, Vm, Role, Others) ->
     Voter = string:replace(atom_to_list(name(hd(Others ++ [Vm]))), "@", "_remora@"),
     Directory = filename:join(proplists:get_value(priv_dir, Config), name(Vm)),
     Election = #{voters => [iolist_to_binary(Voter)], state_dir => Directory, name_lease => 4_000},

@@ -9,9 +9,12 @@
 %%% @private
 -module(remora_preference).
 
--export([check/1, rank/2, best/1, is_there/1]).
+-export([check/1, rank/2, best/1, is_there/1, has_caught_up/1]).
 
 -export_type([preference/0, checked/0]).
+
+%% A singleton's holder has stopped waiting by then, so it takes no slow companion for a refusal.
+-define(CAUGHT_UP_MS, 300).
 
 -type text() :: unicode:chardata() | atom().
 -type preference() :: {metadata, Key :: text(), Value :: text()} | {node, text()}.
@@ -61,6 +64,11 @@ is_staying(Name) ->
         {[{_, alive, _, _, _}], {ok, Said}} -> not remora_services:is_draining(Said);
         _ -> false
     end.
+
+%% @doc Whether this VM has its native scopes, and the global names that a process finds on Node.
+-spec has_caught_up(node()) -> boolean().
+has_caught_up(Node) ->
+    remora_write:ask(remora_door:has_caught_up(Node), ?CAUGHT_UP_MS) =:= {ok, true}.
 
 %% @doc Those of the least rank.
 -spec best([{Rank :: term(), pid()}]) -> [pid()].

@@ -32,8 +32,8 @@
 %%% <li>`mailbox': `queue' (the default) or `direct', as for {@link remora_entity}.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
-%%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list. A node is preferred only once it has the
-%%%     global names and its native scopes.</li>
+%%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.
+%%%     A node is preferred only once it has the global names and its native scopes.</li>
 %%% </ul>
 -module(remora_singleton).
 -behaviour(gen_server).
@@ -68,8 +68,6 @@
 -define(BETTER_MAX_MS, 300_000). % where it does not stay there, twice as long each time, up to this
 -define(STAYS_MS, 60_000).
 -define(BETTER_LOOK_MS, 500).
-%% The holder has stopped waiting by then, so it does not take a slow companion for a refusal.
--define(CAUGHT_UP_MS, 300).
 -define(HEARSAY_MS, 20).    % for news of the election to come around
 -define(CALL_MS, 5_000).
 
@@ -284,7 +282,7 @@ handle_call(status, _From, State) -> {reply, said(State), State};
 handle_call({handed_over, Token, Term}, _From, State) -> {reply, ok, keep_handover(Token, Term, State)};
 handle_call({would_run, Instead}, {Holder, _}, #state{status = Status} = State) ->
     IsBetter = not ?IS_ACTIVE(Status) andalso rank(node(), State) < rank(Instead, State),
-    {reply, IsBetter andalso has_caught_up(node(Holder)), State};
+    {reply, IsBetter andalso remora_preference:has_caught_up(node(Holder)), State};
 handle_call(step_aside, _From, #state{turn = Turn, status = {waits, elsewhere}} = Before) ->
     State = campaign_with(none, Before#state{turn = none, status = aside}),
     remora_turn_server:tell(Turn, stop),
@@ -479,11 +477,6 @@ successors(State) ->
     Answers = remora_turn_server:ask_all(Preferred, {would_run, nonode@nohost}),
     IsWilling = fun({_Rank, Pid}) -> not lists:member({Pid, {reply, false}}, Answers) end,
     remora_preference:best(lists:filter(IsWilling, Others)).
-
-%% The answer comes after the replica has the entries that it vouches for.
--spec has_caught_up(HolderNode :: node()) -> boolean().
-has_caught_up(Node) ->
-    remora_write:ask(remora_door:has_caught_up(Node), ?CAUGHT_UP_MS) =:= {ok, true}.
 
 better_again(_, #state{options = #{prefer := []}} = State) -> State;
 better_again(Known, State) -> set_timer(?BETTER_LOOK_MS, better, State#state{better = Known}).
