@@ -25,8 +25,8 @@ struct shards::shared : peer_host {
   hosts::discoverer discoverer;
   std::optional<hosts::names> names{};
   shard::joins vm_joins{};
-  bool has_discovered =
-      false; // The status of discovery grows with the cluster, so it is read only until then.
+  // The status of discovery grows with the cluster, so it is read only until this is set.
+  bool has_discovered = false;
   std::function<std::uint64_t()> sent_version = [] { return std::uint64_t{0}; };
   std::optional<progress> vm_progress{};
   std::optional<core_host<shard::core, shard::effects>> run{};

@@ -49,7 +49,7 @@
 -type effect() :: {reply, from(), term()}
                 | {ask, question(), AfterMs :: ms()}
                 | {timer, term(), AfterMs :: ms()}
-                | {report, Waiting :: [node()], IsJoining :: boolean()}
+                | {report, Waiting :: [node()], IsJoining :: boolean() | joined}
                 | {give_up, conflict(), early | hung}
                 | {publish, complete | settled | {doubts, doubts()}}.
 
@@ -75,8 +75,8 @@
     name_waiters = #{} :: #{from() => patient | name_is_taken},
     %% These are connected, and have not been seen to join.
     unjoined = #{} :: #{node() => BeginsBy :: ms()},
-    %% A VM that has the names of a cluster stays ready, also when its companion restarts.
-    has_joined = no_companion :: no_companion | unknown | boolean(),
+    %% A VM that has the names of a cluster stays `joined', also when its companion restarts.
+    first_joins = unreported :: unreported | unknown | open | joined,
     members = [] :: [node()],
     phase :: alone | among_early | settled,
     has_granted = false :: boolean(),
@@ -115,14 +115,16 @@ handle({await_names, From, Names, Deadline}, Now, #state{names = {_, Since}} = S
     Question = {is_taken, From, Names, max(0, min(?ASK_MS, Half div 2))},
     Waiters = maps:put(From, patient, State#state.name_waiters),
     poll_peers(0, Now, State#state{name_waiters = Waiters}, [{timer, Question, Patience}]);
+handle({companion_started, _} = Event, Now, #state{first_joins = unreported} = State) ->
+    handle(Event, Now, State#state{first_joins = unknown});
 handle({companion_started, Connected}, Now, State) ->
-    Unjoined = maps:from_keys(Connected, Now + ?LIMIT_MS),
-    poll(joins, 0, State#state{unjoined = Unjoined, has_joined = unknown}, []);
-handle({nodeup, _Node, _SeesJoins}, _Now, #state{has_joined = no_companion} = State) ->
+    poll(joins, 0, State#state{unjoined = maps:from_keys(Connected, Now + ?LIMIT_MS)}, []);
+handle({nodeup, _Node, _SeesJoins}, _Now, #state{first_joins = unreported} = State) ->
     {State, []};
 handle({nodeup, Node, SeesJoins}, Now, #state{unjoined = Unjoined} = State) ->
-    Report = {report, [], SeesJoins andalso State#state.has_joined =/= true},
-    poll(joins, ?JOINS_MS, State#state{unjoined = Unjoined#{Node => Now + ?LIMIT_MS}}, [Report]);
+    %% After the first joins, this report would only hide those that still wait.
+    Reports = [{report, [], SeesJoins} || State#state.first_joins =/= joined],
+    poll(joins, ?JOINS_MS, State#state{unjoined = Unjoined#{Node => Now + ?LIMIT_MS}}, Reports);
 handle(report_failed, _Now, State) ->
     poll(joins, ?JOINS_MS, State, []);
 handle(granted, _Now, #state{members = Members} = State) ->
@@ -252,20 +254,25 @@ complete(#state{name_waiters = Waiters} = State) ->
      [{publish, complete} | [{reply, From, ok} || From <- maps:keys(Waiters)]]}.
 
 %% The companion cannot see the VM's joins. It expels the dead members that block them, if the user
-%% has set that, and a hidden one is not ready before the first have ended.
-report_joins(#{connected := Connected, joined := Joined, pending := Pending}, Now, State) ->
+%% has set that. Until the first have ended, it takes no shards for balance, and a hidden one is not
+%% ready. A VM that was joined before this core began has had its first joins.
+report_joins(#{connected := Connected, joined := Joined, pending := Pending} = Joins, Now, State) ->
     Before = maps:with(Connected, State#state.unjoined),
     Waiting = [Node || Node <- Pending, is_map_key(Node, Before)],
-    HasNew = lists:any(fun(Node) -> is_map_key(Node, Before) end, Joined),
-    HasJoined = case State#state.has_joined of
-                    unknown -> HasNew;
-                    Had -> Had =:= true orelse (HasNew andalso Waiting =:= [])
-                end,
+    FirstJoins = case {State#state.first_joins, map_get(has_members, Joins), Waiting} of
+                     {joined, _, _} -> joined;
+                     {unknown, true, _} -> joined;
+                     {_, true, []} -> joined;
+                     _ -> open
+                 end,
     %% A node that has not begun its join in time takes no part in `global'.
     IsOpen = fun(Node, BeginsBy) -> lists:member(Node, Waiting) orelse Now < BeginsBy end,
     Unjoined = maps:filter(IsOpen, maps:without(Joined, Before)),
-    Next = State#state{unjoined = Unjoined, has_joined = HasJoined},
-    Report = {report, Waiting, Waiting =/= [] andalso not HasJoined},
+    Next = State#state{unjoined = Unjoined, first_joins = FirstJoins},
+    Report = case FirstJoins of
+                 joined -> {report, Waiting, joined};
+                 open -> {report, Waiting, Waiting =/= []}
+             end,
     case map_size(Unjoined) of
         0 -> {Next, [Report]};
         _ -> poll(joins, ?JOINS_MS, Next, [Report])

@@ -28,11 +28,12 @@ answer(joins, _AwaitReplica) ->
     Nodes = nodes(),
     case remora_state:shares_global() andalso remora_global:view(?VIEW_MS) of
         {ok, #{joined := Joined, pending := Pending}} ->
-            #{connected => nodes(), joined => Joined, pending => Pending};
+            Members = Joined -- [remora_state:dialled_companion()],
+            #{joined => Joined, pending => Pending, has_members => Members =/= []};
         {error, timeout} -> % All joins wait for a name server that is blocked.
-            #{connected => nodes(), joined => [], pending => Nodes};
+            #{joined => [], pending => Nodes, has_members => false};
         _ ->
-            #{connected => Nodes, joined => Nodes, pending => []}
+            #{joined => Nodes, pending => [], has_members => false}
     end;
 answer({is_settled, Node}, _AwaitReplica) ->
     Nodes = remora_global:connected([Node]),

@@ -126,6 +126,9 @@ handle_cast(_Other, State) ->
 -spec handle_info(term(), state()) -> {noreply, state()}.
 handle_info({nodeup, Node}, State) ->
     {noreply, step({nodeup, Node, remora_state:shares_global()}, State)};
+%% The core may know of a node that has connected since the answer was made.
+handle_info({?MODULE, {answer, joins, Joins}}, State) ->
+    {noreply, step({answer, joins, Joins#{connected => nodes()}}, State)};
 handle_info({?MODULE, Event}, State) ->
     {noreply, step(Event, State)};
 handle_info(_Other, State) ->
