@@ -143,7 +143,7 @@ void registrar::on_all(locking::result r) {
 }
 
 void registrar::look_up() {
-  due_ = std::min(queue_.size(), s_.opts.limit.round_requests_max);
+  due_ = std::min({queue_.size(), round_size_, s_.opts.limit.round_requests_max});
   lookup_.begin(members_, doubted_names());
   if (!lookup_.waiting()) return commit();
   phase_ = phase::lookup;
@@ -245,6 +245,8 @@ void registrar::commit() {
   }
   phase_ = phase::commit;
   wait_for_answers();
+  commit_began_ = s_.now();
+  joined_ = queue_.size() - due_;
   std::vector<etf::term> out;
   batch_.reserve(due_);
   for (std::size_t i = 0; i < due_; ++i) {
@@ -255,13 +257,14 @@ void registrar::commit() {
   }
   if (out.empty() || members_.empty()) return finish();
   // A member answers in order: its answer to the last call says that it has done them all.
-  auto const last = std::move(out.back());
-  out.pop_back();
   for (auto const& node : members_) {
     // A node that left meanwhile is not asked: that would dial it, and it would hear this when it is long not true.
     if (!is_member(node)) continue;
-    for (auto const& request : out) calls_.tell(node, *request);
-    calls_.ask(node, *last);
+    for (std::size_t sent = 1; auto const& request : out) {
+      bool const is_answered = sent == out.size() || sent % calls_per_answer == 0;
+      is_answered ? calls_.ask(node, *request) : calls_.tell(node, *request);
+      ++sent;
+    }
   }
   on_commit();
 }
@@ -269,8 +272,15 @@ void registrar::commit() {
 void registrar::on_commit() {
   if (calls_.waiting()) return;
   calls_.take_replies();
+  size_next_round();
   if (coverage_.in_doubt()) queue_repeats();
   finish();
+}
+
+void registrar::size_next_round() {
+  auto const changes = std::ranges::count_if(batch_, [](done const& d) { return !d.name.empty(); });
+  auto const took = std::max<base::duration>(s_.now() - commit_began_, std::chrono::microseconds(1));
+  round_size_ = std::max(calls_per_answer, static_cast<std::size_t>(changes * round_time / took));
 }
 
 // A member was lost during the commit, and the VM may still have it. The callers wait until it has the changes too.
@@ -309,7 +319,9 @@ void registrar::free_locks() {
 
 void registrar::heard(etf::view message) {
   if (lookup_.heard(message) && phase_ == phase::lookup) return go_on();
-  if (calls_.heard(message)) go_on(); // else of a call that nobody waits for
+  if (!calls_.heard(message)) return; // Nobody waits for that call.
+  if (phase_ == phase::commit) wait_for_answers();
+  go_on();
 }
 
 void registrar::go_on() {
@@ -373,7 +385,7 @@ void registrar::timed_out() {
   s_.log(notice::level::warning,
          fmt::format("global: {} did not answer within {} ms; {} requests are rolled back", names,
                      std::chrono::duration_cast<std::chrono::milliseconds>(s_.opts.call_timeout).count(),
-                     committed ? batch_.size() : joined_));
+                     batch_.size() + joined_));
   answer_all(outcome::what::timeout, culprit);
   if (s_.opts.drop_frozen)
     for (auto const& node : silent) s_.emit(disconnect{node});
@@ -399,11 +411,10 @@ void registrar::roll_back() {
 void registrar::answer_all(outcome::what said, etf::atom const& node) {
   for (auto const& d : batch_) // what was refused stays refused
     s_.emit(answer{d.id, d.result.said == outcome::what::no ? d.result : outcome{said, node}});
-  if (batch_.empty())
-    for (std::size_t i = 0; i < joined_ && !queue_.empty(); ++i) {
-      s_.emit(answer{queue_.front().id, {said, node}});
-      dequeue();
-    }
+  for (std::size_t i = 0; i < joined_ && !queue_.empty(); ++i) {
+    s_.emit(answer{queue_.front().id, {said, node}});
+    dequeue();
+  }
   batch_.clear();
   joined_ = 0;
 }

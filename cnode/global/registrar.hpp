@@ -8,6 +8,9 @@
 // `yes` only when every member that lives has the name; `no` when the name is taken, in our table or earlier
 // in the batch, or when the process has a name already; the end of a member hurts nobody.
 //
+// OTP's name server needs time in proportion to its names for each call. A round therefore takes only as many requests
+// as the last one suggests will fit into round_time, and asks for answers on the way, each of which renews its time.
+//
 // A member that does not answer within call_timeout ends the round: what was inserted is removed
 // everywhere, at the silent member too - it reads our calls in order when it wakes, and they leave nothing
 // behind - the locks are freed, and the callers hear which member it was.
@@ -49,6 +52,10 @@ public:
   std::uint64_t next_stamp() { return ++stamp_; }
 
 private:
+  static constexpr std::size_t first_round_size = 128;
+  static constexpr std::size_t calls_per_answer = 16;
+  static constexpr auto round_time = std::chrono::milliseconds(250);
+
   struct queued : request {
     std::uint64_t stamp; // The latest one when it arrived.
     bool is_withdrawn = false;
@@ -79,6 +86,7 @@ private:
   std::vector<etf::term> doubted_names() const;
   std::optional<etf::pid> rival_of(queued const& r) const;
   void on_commit();
+  void size_next_round();
   void commit();
   done apply(queued const& r, std::vector<etf::term>& calls_out);
   done repeat(queued const& r, std::vector<etf::term>& calls_out) const;
@@ -104,8 +112,10 @@ private:
   std::deque<queued> queue_;
   std::multimap<etf::pid, queued*> by_pid_; // The same requests. Those of one process keep their order.
   std::uint64_t stamp_ = 0;
-  std::size_t joined_ = 0; // of the queue: they were there when the round began
-  std::size_t due_ = 0;    // So many of the queue were there when the locks were held.
+  std::size_t joined_ = 0; // So many of the queue fail with this round, because they wait for the same members.
+  std::size_t due_ = 0;    // So many of the queue take part in this round.
+  std::size_t round_size_ = first_round_size;
+  base::time_point commit_began_{};
   std::vector<done> batch_;
   int attempt_ = 0;
   std::vector<etf::atom> members_; // without us
