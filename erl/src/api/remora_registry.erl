@@ -2,7 +2,7 @@
 %%%
 %%% A name registered here is found by `global:whereis_name/1' on every node, and the other way round. Requests of many
 %%% processes share lock rounds, so that many register much faster than by `global:register_name/2'. With a hidden
-%%% companion, reads and writes use this VM's own `global' instead, one name at a time.
+%%% companion, reads and writes use this VM's own `global' instead, and share its lock rounds too.
 %%%
 %%% Reads ({@link whereis/1}, {@link names/0}) send no message. As with `global', they see every write that has returned
 %%% on any node. While the companion restarts, reads go on and writes wait for it; registered names are kept.
@@ -76,8 +76,8 @@ re_register(Name, Pid, Policy) when is_pid(Pid) ->
     answer(write_in_sync({re_register_name, Name, Pid, Policy}, Deadline), Pid);
 re_register(_, _, _) -> {error, badarg}.
 
-%% @doc The results in the order of the pairs. Requests of up to 4,096 names each, in which they share lock rounds; each has the
-%% time of one call. With a hidden companion, the names are registered one by one, and every 64 get that time.
+%% @doc The results in the order of the pairs. The names share lock rounds. They are sent in parts, each of which has
+%% the time of one call, and gets it again while the cluster gains names. After a timeout, the later parts are not tried.
 -spec register_many([{term(), pid()}]) -> [ok | {error, register_error()}].
 register_many(Pairs) -> register_all(Pairs, fun remora_state:call_timeout/0).
 
@@ -91,7 +91,7 @@ register_all(Pairs, TimeoutOfPart) ->
     Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
     Names = [Name || {_, Name, _, _} <- Writes],
     Answers = case remora_name_sync:await(Names, remora_time:deadline(TimeoutOfPart())) of
-                  ok -> remora_early_names:grant(fun() -> (remora_mode:current()):register_all(Writes, TimeoutOfPart) end);
+                  ok -> remora_early_names:grant(fun() -> remora_name_parts:write_all(Writes, TimeoutOfPart) end);
                   {error, timeout} = Late -> [Late || _ <- Writes]
               end,
     in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).
