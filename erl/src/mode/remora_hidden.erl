@@ -3,11 +3,9 @@
 %%% @private
 -module(remora_hidden).
 
--export([whereis/1, whereis_fresh/2, names/0, register_all/2, name_poll_ms/0]).
+-export([whereis/1, whereis_fresh/2, names/0, name_poll_ms/0]).
 -export([join/3, start_scope/1, recipients/2, members/2, members_fresh/2, joined_here/2, groups/1]).
 -export([route/1, companions_of/1, await_copy/2, send_joins/1, await_joins/1]).
-
--define(NAMES_AT_ONCE, 64).
 
 %% ---- Names --------------------------------------------------------------------------------------
 
@@ -19,9 +17,6 @@ whereis_fresh(Name, _Timeout) -> remora_global:whereis(Name).
 
 -spec names() -> {ok, [term()]}.
 names() -> {ok, global:registered_names()}.
-
--spec register_all([remora_replication_log:write()], fun(() -> timeout())) -> [remora_store:answer()].
-register_all(Writes, TimeoutOfPart) -> remora_store:write_all(Writes, TimeoutOfPart, ?NAMES_AT_ONCE).
 
 -spec name_poll_ms() -> pos_integer().
 name_poll_ms() -> 10.

@@ -19,8 +19,6 @@
 -callback whereis_fresh(Name :: term(), timeout()) ->
     {ok, pid()} | {error, not_found} | remora_door:failure().
 -callback names() -> {ok, [term()]} | {error, not_running}.
--callback register_all([remora_replication_log:write()], TimeoutOfPart :: fun(() -> timeout())) ->
-    [remora_store:answer()].
 %% A companion that hangs or restarts sends no events, although this VM's `global' gets the name.
 -callback name_poll_ms() -> pos_integer().
 

@@ -4,7 +4,7 @@
 %%% @private
 -module(remora_visible).
 
--export([whereis/1, whereis_fresh/2, names/0, register_all/2, name_poll_ms/0]).
+-export([whereis/1, whereis_fresh/2, names/0, name_poll_ms/0]).
 -export([join/3, start_scope/1, recipients/2, members/2, members_fresh/2, joined_here/2, groups/1]).
 -export([route/1, companions_of/1, await_copy/2, send_joins/1, await_joins/1]).
 
@@ -49,9 +49,6 @@ read_names() ->
         true -> global:registered_names();
         false -> ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}])
     end.
-
--spec register_all([remora_replication_log:write()], fun(() -> timeout())) -> [remora_store:answer()].
-register_all(Writes, TimeoutOfPart) -> remora_store:write_all(Writes, TimeoutOfPart).
 
 -spec name_poll_ms() -> pos_integer().
 name_poll_ms() -> 200.
