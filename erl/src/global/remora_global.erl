@@ -3,15 +3,18 @@
 -module(remora_global).
 
 -export([registration/1, has_name/1, known_nodes/0, doubt_rows/1]).
--export([while_all_locked/1, members/1, change/2, while_locked/2, delete_on/3]).
+-export([while_all_locked/1, members/1, change/2, change_all/2, while_locked/2, delete_on/3]).
 -export([connected/1, joins/1, joins_all/1, rows/2, select_arguments/1, whereis/1]).
 
--export_type([registration/0, row/0]).
+-export_type([registration/0, row/0, change/0]).
 
 %% The stamp is the name server's monitor, which is new for each registration. `any' matches every stamp, and `none' no
 %% stamp.
 -type registration() :: {pid(), Stamp :: reference() | any | none}.
 -type row() :: {Name :: term(), pid(), Resolver :: term()}.
+-type change() :: {register, Name :: term(), pid(), Resolver :: term()} | {unregister, term()}.
+
+-dialyzer({no_improper_lists, change_all/2}).
 
 -define(ANSWER_MS, 4_000). % It is less than the 5 s of callers, who are to learn which node did not answer.
 
@@ -36,10 +39,23 @@ members(Locked) ->
     [node() | ordsets:intersection(Connected, ordsets:from_list(known_nodes()))].
 
 %% @doc It must run in while_all_locked/1.
--spec change(Members :: [node()], {register, term(), pid(), term()} | {unregister, term()}) -> ok.
+-spec change(Members :: [node()], change()) -> ok.
 change(Members, Change) ->
     _ = gen_server:multi_call(Members, global_name_server, Change),
     ok.
+
+%% @doc A member answers in order, so only the last change is awaited. The other replies go to a
+%% reference that is no alias. Do not use gen_server:send_request/2: its replies crashed OTP 28.5
+%% when they arrived while the registrar made another call.
+-spec change_all(Members :: [node()], [change()]) -> ok.
+change_all(_Members, []) ->
+    ok;
+change_all(Members, [Last]) ->
+    change(Members, Last);
+change_all(Members, [Change | Later]) ->
+    Call = {'$gen_call', {self(), [alias | make_ref()]}, Change},
+    _ = [erlang:send({global_name_server, Node}, Call, [noconnect]) || Node <- Members],
+    change_all(Members, Later).
 
 %% @doc The nodes with which this VM's `global' has exchanged names. A VM that does not take part in `global' knows none.
 -spec known_nodes() -> [node()].
