@@ -1,8 +1,9 @@
-%%% @doc Writes names with this VM's own `global', one at a time. OTP does all the locking.
+%%% @doc Writes names with this VM's own `global', many in one lock round. OTP does all the locking.
 %%%
-%%% `global' waits without a timeout, so the writes run in a process of their own. Its public functions cannot be
-%%% cancelled, and act on whoever has the name when they finally get the lock. A write therefore passes the registrar a
-%%% function, as they do, which first checks the deadline and that the registration is still the one that was meant.
+%%% `global' waits without a timeout, so the writes run in a process of their own. Its public
+%%% functions cannot be cancelled, and act on whoever has the name when they finally get the lock. A
+%%% round therefore passes the registrar a function, as they do. That takes the writes in order, and
+%%% checks for each the deadline and that the registration is still the one that was meant.
 %%% @private
 -module(remora_global_writer).
 
@@ -11,45 +12,90 @@
 
 -export_type([request/0, answer/0]).
 
--type request() :: {register | re_register, Name :: term(), pid(), Resolve :: fun()} | {unregister, Name :: term()}.
+-type request() :: {register | re_register, Name :: term(), pid(), Resolve :: fun()}
+                 | {unregister, Name :: term()}.
 -type registration() :: remora_global:registration().
-%% A visible companion gives the same answers. `expired' means that the deadline has passed and nothing was changed.
+-type meant() :: [registration()] | any.
+%% A visible companion gives the same answers. `expired' means that the deadline has passed and
+%% nothing was changed.
 -type answer() :: yes | ok | {no, {taken, pid()} | named} | {error, {timeout, node()}} | expired.
 
--define(LOOKUP_MS, 500).
+-record(write, {
+    id :: term(),
+    request :: request(),
+    meant :: meant(),
+    deadline :: remora_time:deadline()
+}).
 
-%% @doc The caller gets `{remora_global_writer, Id, answer()}' for each write, and must limit how many wait.
+-define(LOOKUP_MS, 500).
+-define(ROUND_MS, 100). % A round begins no step after this time.
+-define(ROUND_WRITES, 256).
+-define(FIRST_STEP_WRITES, 16). % It shows whether the members are fast enough for more.
+-define(STEP_WRITES, 64).
+
+%% @doc The caller gets `{remora_global_writer, Id, answer()}' for each write, and must limit how
+%% many wait.
 -spec start_link() -> pid().
 start_link() -> proc_lib:spawn_link(?MODULE, init, [self()]).
 
--spec submit(pid(), Id :: term(), request(), Meant :: [registration()] | any, remora_time:deadline()) -> ok.
+-spec submit(pid(), Id :: term(), request(), meant(), remora_time:deadline()) -> ok.
 submit(Writer, Id, Request, Meant, Deadline) ->
-    Writer ! {write, Id, Request, Meant, Deadline},
+    Writer ! #write{id = Id, request = Request, meant = Meant, deadline = Deadline},
     ok.
 
 -spec init(pid()) -> no_return().
 init(Owner) ->
     _ = process_flag(trap_exit, true), % `global' finishes a write even if its caller is gone.
-    serve(Owner).
+    serve([], Owner).
 
-serve(Owner) ->
+serve([], Owner) ->
     receive
-        {write, Id, Request, Meant, Deadline} ->
-            Answer = write(Request, Meant, Deadline),
-            Owner ! {?MODULE, Id, Answer},
-            case {is_process_alive(Owner), Answer} of
-                {false, _} -> undo(Request, Answer), exit(normal);
-                {_, {error, {timeout, _}}} -> refuse_waiting(Answer, Owner);
-                _ -> ok
-            end;
+        #write{} = Write -> serve([Write], Owner);
         {'EXIT', _, Reason} -> exit(Reason);
-        _Other -> ok
-    end,
-    serve(Owner).
+        _Other -> serve([], Owner)
+    end;
+serve(Writes, Owner) ->
+    Waiting = Writes ++ take_writes(?ROUND_WRITES - length(Writes)),
+    {Answers, Later, HeldMs} = run_round(Waiting, Owner),
+    reply(Answers, Owner),
+    case {is_process_alive(Owner), Answers} of
+        {false, _} ->
+            undo(Answers),
+            exit(normal);
+        {true, [{_, {error, {timeout, _}} = Timeout}]} ->
+            refuse(Later, Timeout, Owner),
+            serve([], Owner);
+        {true, _} ->
+            pause(Waiting, HeldMs),
+            serve(Later, Owner)
+    end.
 
-%% The caller has been told that the registration failed, and no table has it.
-undo({_, Name, Pid, _}, yes) -> lists:foreach(fun release/1, lists:filtermap(fun held/1, [{Name, Pid}]));
-undo(_Request, _Answer) -> ok.
+%% Other nodes find the lock free only by chance, and a lone caller leaves it free by itself.
+pause([_Lone], _HeldMs) -> ok;
+pause(_Writes, HeldMs) -> timer:sleep(HeldMs div 3).
+
+take_writes(0) ->
+    [];
+take_writes(Count) ->
+    receive #write{} = Write -> [Write | take_writes(Count - 1)]
+    after 0 -> []
+    end.
+
+reply(Answers, Owner) ->
+    lists:foreach(fun({#write{id = Id}, Answer}) -> Owner ! {?MODULE, Id, Answer} end, Answers).
+
+%% All writes that wait now have waited for the same node.
+refuse(Writes, Timeout, Owner) ->
+    {message_queue_len, Count} = process_info(self(), message_queue_len),
+    Refusal = fun(proceed) -> Timeout;
+                 (Answer) -> Answer
+              end,
+    reply([{Write, Refusal(check(Write))} || Write <- Writes ++ take_writes(Count)], Owner).
+
+%% The callers have been told that these registrations failed, and no table has them.
+undo(Answers) ->
+    Granted = [{Name, Pid} || {#write{request = {_, Name, Pid, _}}, yes} <- Answers],
+    lists:foreach(fun release/1, lists:filtermap(fun held/1, Granted)).
 
 %% @doc The registration, if this process has the name now.
 -spec held({Name :: term(), pid()}) -> {true, {Name :: term(), registration()}} | false.
@@ -59,7 +105,8 @@ held({Name, Pid}) ->
         _ -> false
     end.
 
-%% @doc Removes this registration, however long that takes. A node that hangs is disconnected after net_ticktime.
+%% @doc Removes this registration, however long that takes. A node that hangs is disconnected after
+%% net_ticktime.
 -spec release({Name :: term(), registration()}) -> ok.
 release({Name, Registration} = Held) ->
     case write({unregister, Name}, [Registration], infinity) of
@@ -67,36 +114,67 @@ release({Name, Registration} = Held) ->
         _ -> ok
     end.
 
-%% These writes have waited for the same node.
-refuse_waiting(Timeout, Owner) ->
-    receive
-        {write, Id, Request, Meant, Deadline} ->
-            Owner ! {?MODULE, Id, case check(Request, Meant, Deadline) of
-                                      proceed -> Timeout;
-                                      Answer -> Answer
-                                  end},
-            refuse_waiting(Timeout, Owner)
-    after 0 -> ok
-    end.
-
 %% @doc The write runs in the caller.
--spec write(request(), Meant :: [registration()] | any, remora_time:deadline()) -> answer().
+-spec write(request(), meant(), remora_time:deadline()) -> answer().
 write(Request, Meant, Deadline) ->
-    case check(Request, Meant, Deadline) of
-        proceed -> carry_out(Request, Meant, Deadline);
-        Answer -> Answer
+    Write = #write{request = Request, meant = Meant, deadline = Deadline},
+    {[{_, Answer}], [], _} = run_round([Write], self()),
+    Answer.
+
+%% Carries out at least one write. The last answers are returned instead of sent, so that a caller
+%% finds the lock free when its write is done.
+-spec run_round([#write{}, ...], Owner :: pid()) ->
+    {[{#write{}, answer()}], Later :: [#write{}], HeldMs :: non_neg_integer()}.
+run_round([First | Later] = Writes, Owner) ->
+    case check(First) of
+        proceed -> lock_and_commit(Writes, Owner);
+        Answer -> {[{First, Answer}], Later, 0}
     end.
 
-carry_out(Request, Meant, Deadline) ->
-    WhileLocked = fun(Nodes) ->
-                      case check(Request, Meant, Deadline) of
-                          proceed -> commit(Request, Nodes);
-                          Answer -> Answer
-                      end
-                  end,
+lock_and_commit([First | Later] = Writes, Owner) ->
+    WhileLocked =
+        fun(Locked) ->
+            Began = erlang:monotonic_time(millisecond),
+            try {ok, commit_round(Writes, ?FIRST_STEP_WRITES, Locked, Owner, Began)}
+            catch Class:Reason:Stack -> {raised, Class, Reason, Stack} % It would stop the VM here.
+            end
+        end,
     case remora_global:while_all_locked(WhileLocked) of
-        {error, unknown_release} -> write_publicly(Request);
-        Result -> Result
+        {ok, Result} -> Result;
+        {raised, Class, Reason, Stack} -> erlang:raise(Class, Reason, Stack);
+        {error, unknown_release} -> {[{First, write_publicly(First#write.request)}], Later, 0};
+        {error, {timeout, _}} = Timeout -> {[{First, Timeout}], Later, 0}
+    end.
+
+commit_round(Writes, StepMax, Locked, Owner, Began) ->
+    {Answers, Later} = commit_step(Writes, StepMax, Locked),
+    HeldMs = erlang:monotonic_time(millisecond) - Began,
+    case is_process_alive(Owner) of
+        true when Later =/= [], HeldMs < ?ROUND_MS ->
+            reply(Answers, Owner),
+            commit_round(Later, ?STEP_WRITES, Locked, Owner, Began);
+        _ ->
+            {Answers, Later, HeldMs}
+    end.
+
+%% This VM has each write before the next is checked, and the others get all of a step together. A
+%% lookup on doubted nodes must see the earlier writes, so a step then has only one.
+commit_step(Writes, StepMax, Locked) ->
+    Doubted = doubted(Locked),
+    Size = case Doubted of
+               [] -> min(StepMax, length(Writes));
+               _ -> 1
+           end,
+    {Step, Later} = lists:split(Size, Writes),
+    {Answers, Changes} = lists:unzip([commit_here(Write, Doubted, Locked) || Write <- Step]),
+    ok = remora_global:change_all(remora_global:members(Locked) -- [node()], lists:append(Changes)),
+    {lists:zip(Step, Answers), Later}.
+
+-spec commit_here(#write{}, [node()], [node()]) -> {answer(), [remora_global:change()]}.
+commit_here(Write, Doubted, Locked) ->
+    case check(Write) of
+        proceed -> commit(Write#write.request, Doubted, Locked);
+        Answer -> {Answer, []}
     end.
 
 %% Nothing is checked under the lock, so a write that waits for it can be late.
@@ -113,24 +191,29 @@ write_publicly({unregister, Name}) ->
     ok.
 
 %% `register' would replace a holder that this VM lacks without a conflict.
-commit({register, Name, Pid, Resolve}, Locked) ->
-    Doubted = doubted(Locked),
-    Answers = remora_erpc:multicall(Doubted, global, whereis_name, [Name], ?LOOKUP_MS),
-    case [Holder || {Node, {ok, Holder}} <- lists:zip(Doubted, Answers),
-                    is_pid(Holder), node(Holder) =:= Node, Holder =/= Pid] of
+commit({register, Name, Pid, Resolve}, Doubted, Locked) ->
+    case holders_on(Doubted, Name) -- [Pid] of
         [] ->
-            commit({re_register, Name, Pid, Resolve}, Locked);
+            commit({re_register, Name, Pid, Resolve}, Doubted, Locked);
         [Holder | _] ->
             ok = remora_global:doubt_rows([node(Holder)]),
-            {no, {taken, Holder}}
+            {{no, {taken, Holder}}, []}
     end;
-commit({re_register, Name, Pid, Resolve}, Locked) ->
-    Members = remora_global:members(Locked),
-    ok = remora_global:change(companion_to_release(Name, Pid, Members), {unregister, Name}),
-    ok = remora_global:change(Members, {register, Name, Pid, Resolve}),
-    yes;
-commit({unregister, _} = Request, Locked) ->
-    remora_global:change(remora_global:members(Locked), Request).
+commit({re_register, Name, Pid, Resolve}, _Doubted, Locked) ->
+    ok = release_on_companion(Name, Pid, Locked),
+    {yes, change_here({register, Name, Pid, Resolve})};
+commit({unregister, _} = Change, _Doubted, _Locked) ->
+    {ok, change_here(Change)}.
+
+change_here(Change) ->
+    ok = remora_global:change([node()], Change),
+    [Change].
+
+holders_on([], _Name) ->
+    [];
+holders_on(Nodes, Name) ->
+    Answers = remora_erpc:multicall(Nodes, global, whereis_name, [Name], ?LOOKUP_MS),
+    [Pid || {Node, {ok, Pid}} <- lists:zip(Nodes, Answers), is_pid(Pid), node(Pid) =:= Node].
 
 %% The nodes whose names this VM may lack until its companion has compared them. Two nodes that a
 %% third one introduces exchange none, and after a loss, a write for any member may have missed it.
@@ -141,15 +224,21 @@ doubted(Locked) ->
         _ -> Connected
     end.
 
-%% The companion passes on the end of a holder on a node that this VM lacks only for an `unregister'
-%% (cnode/global/recall.cpp).
-companion_to_release(Name, Successor, Members) ->
-    [Node || {Holder, _} <- [remora_global:registration(Name)], Holder =/= Successor,
-             not lists:member(node(Holder), Members ++ nodes(hidden)),
-             Node <- Members, Node =:= remora_state:companion()].
+%% The companion passes on the end of a holder on a node that this VM lacks only for an
+%% `unregister' (cnode/global/recall.cpp).
+release_on_companion(Name, Successor, Locked) ->
+    case remora_global:registration(Name) of
+        {Holder, _} when Holder =/= Successor ->
+            Members = remora_global:members(Locked),
+            Companions = [Node || not lists:member(node(Holder), Members ++ nodes(hidden)),
+                                  Node <- Members, Node =:= remora_state:companion()],
+            remora_global:change(Companions, {unregister, Name});
+        _ ->
+            ok
+    end.
 
 %% Returns the answer if the write would change nothing.
-check(Request, Meant, Deadline) ->
+check(#write{request = Request, meant = Meant, deadline = Deadline}) ->
     case {remora_time:left(Deadline), Request, remora_global:registration(element(2, Request))} of
         {0, _, _} -> expired;
         {_, {unregister, _}, none} -> ok;
@@ -167,7 +256,8 @@ check(Request, Meant, Deadline) ->
             end
     end.
 
--spec is_meant(registration() | none, [registration()] | any) -> boolean().
+-spec is_meant(registration() | none, meant()) -> boolean().
 is_meant(none, _Meant) -> false;
 is_meant(_Current, any) -> true;
-is_meant({Pid, _} = Current, Meant) -> lists:member(Current, Meant) orelse lists:member({Pid, any}, Meant).
+is_meant({Pid, _} = Current, Meant) ->
+    lists:member(Current, Meant) orelse lists:member({Pid, any}, Meant).

@@ -197,7 +197,7 @@ pub fn re_register(name: String, pid: Pid) -> Result(Nil, RegisterError)
 
 /// Gives names to many processes at once; the results are in the same order.
 /// They share the rounds in which all nodes are asked, so this is much faster
-/// than one after the other. A hidden companion registers them one by one.
+/// than one after the other.
 ///
 /// ```gleam
 /// import gleam/erlang/process
