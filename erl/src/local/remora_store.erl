@@ -9,7 +9,7 @@
 -behaviour(gen_server).
 
 -export([start_link/0]).
--export([write/1, write/2, write_all/2, write_all/3, flush/1, call_after_writes/2]).
+-export([write/1, write/2, write_all/2, flush/1, call_after_writes/2]).
 %% For remora_barrier.
 -export([note_unseen/1, unseen_writes/0, unseen_writes/1, set_unseen_writes/1]).
 -export([await/3, subscribe/2]).
@@ -35,7 +35,7 @@
 -type unseen() :: {ordsets:ordset(remora_local_entries:scope()), AtUs :: integer(), Seen :: [node()]}.
 -export_type([answer/0, version/0, progress/0, unseen/0]).
 
-%% A write of write_all/3 is answered by its number in the part.
+%% A write of write_all/2 is answered by its number in the part.
 -type writer() :: gen_server:from() | {part, Alias :: reference(), Number :: pos_integer()}.
 -type numbered() :: [{Number :: pos_integer(), answer()}].
 
@@ -100,19 +100,16 @@ write(Write, Timeout) ->
     Answer = call({write, Write, remora_time:deadline(Timeout)}, Timeout),
     conclude(Write, Answer).
 
--spec write_all([remora_replication_log:write()], fun(() -> timeout())) -> [answer()].
-write_all(Writes, TimeoutOfPart) -> write_all(Writes, TimeoutOfPart, ?AT_ONCE).
-
 %% @doc Answers are in the order of the writes. Each part gets the timeout that the function returns then; after a part
 %% with a failure, the rest fail in the same way without being tried.
--spec write_all([remora_replication_log:write()], fun(() -> timeout()), PartSize :: pos_integer()) -> [answer()].
-write_all(Writes, TimeoutOfPart, PartSize) ->
+-spec write_all([remora_replication_log:write()], fun(() -> timeout())) -> [answer()].
+write_all(Writes, TimeoutOfPart) ->
     {Answers, _} = lists:mapfoldl(fun(Part, false) ->
                                           Answered = write_part(Part, remora_time:deadline(TimeoutOfPart())),
                                           {lists:zipwith(fun conclude/2, Part, Answered),
                                            lists:keyfind(error, 1, Answered)};
                                      (Part, Failure) -> {[Failure || _ <- Part], Failure}
-                                  end, false, remora_door:parts(Writes, PartSize)),
+                                  end, false, remora_door:parts(Writes, ?AT_ONCE)),
     lists:append(Answers).
 
 %% All answers carry one new reference, so `receive' skips the messages that were there before.
