@@ -46,7 +46,8 @@ struct beside_a_member : test::member_of {
   void collect() {
     for (auto const& effect : out) {
       auto const* const sent = std::get_if<global::send>(&effect);
-      if (sent != nullptr && sent->message->element(0)->is_atom("$gen_call") && !sent->message->element(2)->is_atom())
+      if (sent != nullptr && sent->message->element(0)->is_atom("$gen_call") &&
+          !sent->message->element(2)->is_atom())
         calls.push_back(sent->message);
       if (auto const* const answer = std::get_if<global::answer>(&effect)) {
         ++answers[answer->result.said];
