@@ -112,7 +112,7 @@ private:
   std::deque<queued> queue_;
   std::multimap<etf::pid, queued*> by_pid_; // The same requests. Those of one process keep their order.
   std::uint64_t stamp_ = 0;
-  std::size_t joined_ = 0; // So many of the queue fail with this round, because they wait for the same members.
+  std::size_t joined_ = 0; // So many of the queue wait for this round's members, and fail with it.
   std::size_t due_ = 0;    // So many of the queue take part in this round.
   std::size_t round_size_ = first_round_size;
   base::time_point commit_began_{};
