@@ -13,18 +13,20 @@
 -export([whereis/1, registration/1, has_name/1, rows/2, select_arguments/1, doubt_rows/1]).
 -export([view/1, known_nodes/0, known_on/2, known_on_vms/2, synced_nodes/0]).
 -export([connected/1, joins/1, joins_all/1]).
--export([while_all_locked/1, members/1, change/2, while_locked/2, delete_on/3, send_delete/2]).
+-export([while_all_locked/1, members/1, change/2, change_all/2, while_locked/2]).
+-export([delete_on/3, send_delete/2]).
 -export([foreign_locks/0, needs_no_lock/2, free_lock/1, ask_to_close/2, ask_to_part/3]).
 -export([install/1, ignore/1, refuse_lock/0, pause_join/2, show_locker/2, hide_from_locker/2]).
 %% The name server calls this one.
 -export([observe/3]).
 
--export_type([registration/0, row/0, view/0, event/0, operation/0, lock/0]).
+-export_type([registration/0, row/0, change/0, view/0, event/0, operation/0, lock/0]).
 
 %% The stamp is the name server's monitor, which is new for each registration. `any' matches every
 %% stamp, and `none' no stamp.
 -type registration() :: {pid(), Stamp :: reference() | any | none}.
 -type row() :: {Name :: term(), pid(), Resolver :: term()}.
+-type change() :: {register, Name :: term(), pid(), Resolver :: term()} | {unregister, term()}.
 %% `lost' has the nodes that were joined in the previous view. The loss of a node in `closing' is
 %% expected, and is reported to nobody.
 -type view() :: #{joined | pending | lost | closing := [node()],
@@ -63,7 +65,7 @@
                    view :: view(),
                    last = other :: event()}).
 
--dialyzer({no_improper_lists, request/3}). % OTP's tag for a reply to an alias is one.
+-dialyzer({no_improper_lists, request/4}). % OTP's tag for a reply to an alias is one.
 
 %% ---- Names --------------------------------------------------------------------------------------
 
@@ -193,10 +195,21 @@ members(Locked) ->
     [node() | ordsets:intersection(Connected, ordsets:from_list(known_nodes()))].
 
 %% @doc It must run in while_all_locked/1.
--spec change(Members :: [node()], {register, term(), pid(), term()} | {unregister, term()}) -> ok.
+-spec change(Members :: [node()], change()) -> ok.
 change(Members, Change) ->
     _ = gen_server:multi_call(Members, ?SERVER, Change),
     ok.
+
+%% @doc A member answers in order, so only the last change is awaited. The replies to
+%% gen_server:send_request/2 can crash OTP 28.5 if they arrive during another call.
+-spec change_all(Members :: [node()], [change()]) -> ok.
+change_all(_Members, []) ->
+    ok;
+change_all(Members, [Last]) ->
+    change(Members, Last);
+change_all(Members, [Change | Later]) ->
+    lists:foreach(fun(Node) -> request(Node, self(), Change, []) end, Members),
+    change_all(Members, Later).
 
 %% @doc Runs Fun with the lock of this VM's `global', which keeps out writes and joins. Fun is told
 %% whether the lock was free within Ms.
@@ -215,7 +228,7 @@ delete_on(Nodes, Name, Timeout) ->
 %% @doc It waits for nothing. Each node has the request before any later message from this VM.
 -spec send_delete([node()], Name :: term()) -> ok.
 send_delete(Nodes, Name) ->
-    lists:foreach(fun(Node) -> request(Node, self(), {unregister, Name}) end, Nodes).
+    lists:foreach(fun(Node) -> request(Node, self(), {unregister, Name}, [nosuspend]) end, Nodes).
 
 %% @doc The holds of other nodes on this VM's lock.
 -spec foreign_locks() -> [lock()].
@@ -233,12 +246,12 @@ needs_no_lock({_Requester, Holder, _Monitor}, Timeout) ->
 
 -spec free_lock(lock()) -> ok.
 free_lock({Requester, Holder, _Monitor}) ->
-    request(node(), Holder, {del_lock, {global, Requester}}).
+    request(node(), Holder, {del_lock, {global, Requester}}, []).
 
 %% The request counts as the caller's, and the alias keeps the reply away from it.
-request(Node, Caller, Request) ->
+request(Node, Caller, Request, Options) ->
     Call = {'$gen_call', {Caller, [alias | make_ref()]}, Request},
-    _ = erlang:send({?SERVER, Node}, Call, [noconnect, nosuspend]),
+    _ = erlang:send({?SERVER, Node}, Call, [noconnect | Options]),
     ok.
 
 %% ---- Disconnections that part no third nodes ----------------------------------------------------
