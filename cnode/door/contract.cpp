@@ -86,7 +86,7 @@ constexpr std::array all{
             "ok; a host that cannot start entities gives up its shards"},
     request{"scope_progress", 3, allowed::owner, "{scope_progress, StreamVersion, [ConnectedNode] | any}",
             "ok; a new host gets shards when its VM has its scopes, and reaches their members"},
-    request{"has_caught_up", 3, allowed::owner, "{has_caught_up, FromVm, [ConnectedNode] | any}",
+    request{"has_caught_up", 2, allowed::owner, "{has_caught_up, FromVm}",
             "true | false; a singleton moves to a preferred node that has the global names and its scopes"},
     request{"entity_troubles", 3, allowed::owner, "{entity_troubles, Kind, Troubles}",
             "ok; door/shards.cpp has the map"},

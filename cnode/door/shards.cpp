@@ -6,7 +6,7 @@
 //   {entity_starts, Kind, Starts, [FailedKeyHash]}
 //   {scope_progress, StreamVersion, [ConnectedNode] | any}     while the view has `catching_up`
 //       ok | {error, badarg}
-//   {has_caught_up, FromVm, [ConnectedNode] | any}             for a singleton that runs on FromVm
+//   {has_caught_up, FromVm}                                    for a singleton that runs on FromVm
 //       true | false | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
@@ -67,23 +67,18 @@ std::optional<shard::starts_reported> read_starts(etf::view request) {
   return report;
 }
 
-std::optional<std::set<etf::atom>> read_connected(etf::view list) {
-  auto nodes = list.list();
-  if (!nodes) return std::nullopt;
+std::optional<hosts::shards::progress> read_progress(etf::view request) {
+  auto const fields = *request.tuple<3>();
+  auto const version = fields[1].unsigned_integer();
+  if (version && fields[2].is_atom("any")) return hosts::shards::progress{*version};
+  auto nodes = fields[2].list();
+  if (!version || !nodes) return std::nullopt;
   std::set<etf::atom> connected;
   while (auto const one = nodes->next()) {
     auto const name = one->atom_text();
     if (!name || connected.size() >= scope::limits{}.peers_max) return std::nullopt;
     connected.emplace(*name);
   }
-  return connected;
-}
-
-std::optional<hosts::shards::progress> read_progress(etf::view request) {
-  auto const fields = *request.tuple<3>();
-  auto const version = fields[1].unsigned_integer();
-  auto connected = read_connected(fields[2]);
-  if (!version || !(connected || fields[2].is_atom("any"))) return std::nullopt;
   return hosts::shards::progress{*version, std::move(connected)};
 }
 
@@ -119,13 +114,11 @@ void install_shards(router& requests, hosts::shards const& s) {
                 s.report_progress(std::move(*progress));
                 return ok();
               });
-  requests.on("has_caught_up", 3,
+  requests.on("has_caught_up", 2,
               [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
-                auto const fields = *request.tuple<3>();
-                auto const from_vm = fields[1].atom_text();
-                auto const connected = read_connected(fields[2]);
-                if (!from_vm || !(connected || fields[2].is_atom("any"))) return error("badarg");
-                return etf::make(s.has_caught_up(std::string(*from_vm), connected));
+                auto const from_vm = request.element(1)->atom_text();
+                if (!from_vm) return error("badarg");
+                return etf::make(s.has_caught_up(std::string(*from_vm)));
               });
   requests.on(
       "shards", 7, [s = hosts::shards(s)](node::self, ticket const& to, etf::view request) mutable -> answer {

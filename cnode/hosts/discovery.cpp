@@ -575,9 +575,6 @@ base::result<std::function<void()>, discoverer::wrong> discoverer::run_once(disc
 }
 
 bool discoverer::configured() const { return all_->configured(); }
-bool discoverer::connects_only_companions() const {
-  return configured() && all_->main && all_->main->settings.core.who == side::companion;
-}
 
 discovery::status discoverer::status() const {
   return all_->main ? all_->main->core.status() : discovery::status{};

@@ -84,7 +84,6 @@ public:
   base::result<std::function<void()>, wrong> run_once(discovery_settings s, done told);
 
   bool configured() const;
-  bool connects_only_companions() const;
   discovery::status status() const;
   discovery::roster roster() const;
   std::vector<discovery::awaited_answer> awaited() const; // It leaves out the hosts that are silent.

@@ -119,17 +119,12 @@ struct shards::shared : peer_host {
 
   bool is_own(election::holding const& h) const { return running() && h.pid == self().pid(); }
 
-  // A broadcast goes from VM to VM, so it is lost if the member's VM hangs before the two have met. VMs that discovery leaves
-  // unconnected may never meet.
-  bool has_scopes(std::optional<std::set<etf::atom>> const& connected) const {
-    return scopes.are_whole() &&
-           (!connected || discoverer.connects_only_companions() || scopes.are_all_vms_among(*connected));
-  }
-
   shard::replica replica() const {
-    shard::replica now{.scopes = scopes.count(), .sent_version = sent_version()};
-    now.is_whole = vm_progress ? has_scopes(vm_progress->connected) : scopes.are_whole();
-    if (vm_progress) now.read_version = vm_progress->read_version;
+    shard::replica now{
+        .scopes = scopes.count(), .is_whole = scopes.are_whole(), .sent_version = sent_version()};
+    if (!vm_progress) return now;
+    now.read_version = vm_progress->read_version;
+    now.has_met_vms = !vm_progress->connected || scopes.are_all_vms_among(*vm_progress->connected);
     return now;
   }
 
@@ -186,8 +181,8 @@ void shards::report_joins(shard::joins::stage stage, std::set<std::string> waiti
   all_->vm_joins = {stage, std::move(waiting)};
 }
 
-bool shards::has_caught_up(std::string const& from_vm, std::optional<std::set<etf::atom>> const& connected) {
-  return shard::has_names_of(from_vm, all_->joins()) && all_->has_scopes(connected);
+bool shards::has_caught_up(std::string const& from_vm) {
+  return shard::has_names_of(from_vm, all_->joins()) && all_->scopes.are_whole();
 }
 
 void shards::report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told) {

@@ -33,7 +33,7 @@ public:
   void report_progress(progress now);
   void report_joins(shard::joins::stage stage, std::set<std::string> waiting);
   // Whether a singleton may move here from `from_vm`, once this node's VM has read the stream so far.
-  bool has_caught_up(std::string const& from_vm, std::optional<std::set<etf::atom>> const& connected);
+  bool has_caught_up(std::string const& from_vm);
 
   // `from` gets the atom `remora_shards_changed` when it should report again.
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);

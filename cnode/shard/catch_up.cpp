@@ -33,13 +33,19 @@ bool has_names_of_owners(table const& rows, std::string const& own_vm, joins con
 void catch_up::restart() {
   caught_up_scopes_ = 0;
   whole_at_version_.reset();
+  meet_by_.reset();
 }
 
-void catch_up::observe(replica const& now, bool is_host) {
-  scopes_ = now.scopes;
-  if (!is_host || !is_pending() || !now.is_whole) return whole_at_version_.reset();
-  if (!whole_at_version_) whole_at_version_ = now.sent_version;
-  if (now.read_version.value_or(*whole_at_version_) >= *whole_at_version_) caught_up_scopes_ = scopes_;
+void catch_up::observe(replica const& copy, bool is_host, base::time_point now) {
+  scopes_ = copy.scopes;
+  if (!is_host || !is_pending()) {
+    meet_by_.reset();
+    return whole_at_version_.reset();
+  }
+  if (!meet_by_) meet_by_ = now + meeting_max;
+  if (!copy.is_whole || (!copy.has_met_vms && now < *meet_by_)) return whole_at_version_.reset();
+  if (!whole_at_version_) whole_at_version_ = copy.sent_version;
+  if (copy.read_version.value_or(*whole_at_version_) >= *whole_at_version_) caught_up_scopes_ = scopes_;
 }
 
 } // namespace remora::shard

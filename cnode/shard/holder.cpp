@@ -37,7 +37,7 @@ void holder::reported(report const& r, table const& rows, base::time_point now, 
   last_ = r;
   is_awake_ = true;
   if (!r.hosts) withdraw_host(out);
-  catch_up_.observe(r.replica, is_host_);
+  catch_up_.observe(r.replica, is_host_, now);
   has_names_ = has_names_of_owners(rows, r.vm, r.joins);
   tell_catching_up(out); // The leader has to know before this node is a host.
   if (r.hosts && !fitness_.is_resting() && !std::exchange(is_campaigning_, true))

@@ -67,6 +67,7 @@ struct replica {
   bool is_whole = true;
   std::uint64_t sent_version = 0;
   std::optional<std::uint64_t> read_version{}; // Packages before 0.8.0 do not report it.
+  bool has_met_vms = true;                     // The VM is connected to the VMs of all entries.
 };
 
 // How far this node has come in joining the cluster's `global` (catch_up.hpp).

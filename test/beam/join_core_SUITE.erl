@@ -4,7 +4,8 @@
 
 -export([all/0, running_holder_outlives_newcomers/1, plain_joins_kill_the_running_holder/1,
          new_cluster_forms_with_one_holder/1, first_node_registers_beside_hosts_that_are_off/1,
-         holder_that_served_meanwhile_lives/1, unreachable_stranger_joins_in_the_end/1]).
+         holder_that_served_meanwhile_lives/1, unreachable_stranger_joins_in_the_end/1,
+         running_holder_outlives_the_exit_of_a_newcomer/1, stranger_that_returns_is_asked_again/1]).
 
 -define(SEEDS, lists:seq(1, 300)).
 -define(ARRIVAL_MS, 70_000).
@@ -12,7 +13,8 @@
 all() ->
     [running_holder_outlives_newcomers, plain_joins_kill_the_running_holder,
      new_cluster_forms_with_one_holder, first_node_registers_beside_hosts_that_are_off,
-     holder_that_served_meanwhile_lives, unreachable_stranger_joins_in_the_end].
+     holder_that_served_meanwhile_lives, unreachable_stranger_joins_in_the_end,
+     running_holder_outlives_the_exit_of_a_newcomer, stranger_that_returns_is_asked_again].
 
 running_holder_outlives_newcomers(_) ->
     [begin
@@ -74,6 +76,30 @@ unreachable_stranger_joins_in_the_end(_) ->
              {0, {register, 'a@sim'}}, {1_000, {start, 'b@sim', ['a@sim']}},
              {5_000, {start, 'c@sim', ['b@sim']}}],
     ?assertMatch(#{partitions := [_]}, join_simulation:run(1, Steps, #{latency => 2, guarded => true})).
+
+%% The others try the name again when the newcomer that had it has gone.
+running_holder_outlives_the_exit_of_a_newcomer(_) ->
+    [begin
+         _ = rand:seed(exsss, Seed),
+         [Old, Leaver | Others] = Nodes = nodes_in_any_order(2 + rand:uniform(4)),
+         Steps = [{0, {start, Old, []}}, {0, {register, Old}}]
+             ++ [{0, {cut, Node, Old, ?ARRIVAL_MS + 20_000}} || Node <- [Leaver | Others]]
+             ++ [{?ARRIVAL_MS, {start, Node, Nodes}} || Node <- [Leaver | Others]]
+             ++ [{?ARRIVAL_MS, {register, Leaver}}, {?ARRIVAL_MS + 10_000, {stop, Leaver}}]
+             ++ [{?ARRIVAL_MS + 11_000, {register, Node}} || Node <- Others],
+         Result = join_simulation:run(Seed, Steps, #{latency => any([2, 50]), guarded => true}),
+         ?assertMatch({_, [Old], #{partitions := [_]}}, {Seed, alive(Result), Result})
+     end || Seed <- ?SEEDS].
+
+stranger_that_returns_is_asked_again(_) ->
+    {New, []} = remora_join_core:new(false, #{}),
+    {Early, []} = remora_join_core:handle(granted, 0, New),
+    {Asking, [{ask, Question, 0}, _]} = remora_join_core:handle({may_join, a, 'b@sim', none}, 0, Early),
+    {Silent, [{timer, Timer, Ms}, {reply, a, false}]} =
+        remora_join_core:handle({answer, Question, silent}, 10, Asking),
+    ?assert(Ms < 30_000),
+    {Later, []} = remora_join_core:handle({timer, Timer}, 10 + Ms, Silent),
+    ?assertMatch({_, [{ask, _, 0}, _]}, remora_join_core:handle({may_join, b, 'b@sim', none}, 40_000, Later)).
 
 start_and_register(Nodes, Listed, From) ->
     [{At, Step} || Node <- Nodes, At <- [From + rand:uniform(3_000)],

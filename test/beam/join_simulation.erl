@@ -11,7 +11,7 @@
 %% Steps is a list of {Ms, Step}:
 %%
 %%   {start, Node, ListedNodes}   {register, Node}   {hang, Node}   {resume, Node}
-%%   {cut, Node, Other, UntilMs}  {crash_server, Node}
+%%   {cut, Node, Other, UntilMs}  {crash_server, Node}   {stop, Node}
 %%
 %% With `guarded => false', joins do not ask the core, as in plain OTP.
 run(Seed, Steps, Options) ->
@@ -21,7 +21,8 @@ run(Seed, Steps, Options) ->
     Planned = lists:foldl(fun({Ms, Step}, W) -> later(Ms, Step, W) end, World, Steps),
     #{vms := Vms} = Last = loop(Planned),
     (maps:with([holders, waits], Last))#{
-        partitions => lists:usort([group(Node, Last) || Node <- maps:keys(Vms)]),
+        partitions => lists:usort([group(Node, Last)
+                                   || {Node, #{is_hung := false}} <- maps:to_list(Vms)]),
         early => [Node || {Node, #{early := {since, _}}} <- maps:to_list(Vms)]}.
 
 loop(#{queue := Queue} = World) ->
@@ -78,6 +79,13 @@ step({hang, Node}, #{links := Links} = World) ->
     Cut = maps:filter(fun(Pair, _) -> not lists:member(Node, Pair) end, Links),
     Hung = put(is_hung, true, Node, World#{links := Cut}),
     lists:foldl(fun(Other, W) -> lose(Other, [Node], false, W) end, Hung, Others);
+step({stop, Node}, #{holders := Holders} = World) ->
+    Own = [Pid || {_, Pid, _} <- own_names(Node, World)],
+    Ended = lists:foldl(fun(Pid, All) -> ended(Pid, gave_way, All) end, Holders, Own),
+    case is_locked(Node, World) of
+        true -> later(50, {stop, Node}, World);
+        false -> put(members, [], Node, step({hang, Node}, World#{holders := Ended}))
+    end;
 step({resume, Node}, World) ->
     Others = get(members, Node, World),
     Resumed = lose(Node, Others, true, put(is_hung, false, Node, World)),
@@ -117,7 +125,7 @@ lock_next(Join, [_ | Rest], #{guarded := false} = World) ->
 lock_next(Join, [{Member, Stranger} | Rest], World) ->
     #{early := Early, doubts := Doubts} = vm(Member, World),
     case is_tuple(Early) orelse map_size(Doubts) > 0 of
-        true -> feed(Member, {may_join, {lock, Join, Rest, make_ref()}, Stranger}, World);
+        true -> feed(Member, {may_join, {lock, Join, Rest, make_ref()}, Stranger, none}, World);
         false -> lock_next(Join, Rest, World)
     end.
 
@@ -125,7 +133,8 @@ lose(Node, Lost, HasHung, World) ->
     Row = get(row, Node, World),
     Kept = case is_pid(Row) andalso lists:member(node(Row), Lost) of true -> none; false -> Row end,
     Left = set_members(Node, get(members, Node, World) -- Lost, set_row([Node], Kept, World)),
-    feed(Node, {lost, Lost, none, HasHung, own_names(Node, World)}, Left).
+    Events = [{lost, Lost, true}] ++ [{hung, Lost, own_names(Node, World)} || HasHung],
+    lists:foldl(fun(Event, W) -> feed(Node, Event, W) end, Left, Events).
 
 %% ---- The core's effects -------------------------------------------------------------------------
 
@@ -177,8 +186,8 @@ answer({is_taken, _, [feed], Ms}, Node, World) ->
     Rows = [get(row, Other, World) || Other <- peers(Node, World) -- group(Node, World)],
     Latency = latency(World),
     {min(Latency, Ms), Latency =< Ms andalso lists:any(fun erlang:is_pid/1, Rows)};
-answer({is_settled, Other}, _Node, World) ->
-    {latency(World), get(early, Other, World) =:= joined};
+answer({standing, Other}, _Node, World) ->
+    {latency(World), case get(early, Other, World) of joined -> settled; _ -> unknown end};
 answer({conflicts, _, #{node := Other, members := Members}}, Node, World) ->
     Holder = get(row, Other, World),
     Conflicts = [#{own => Own, holder => Holder, copies => Members, ours => rank(Node, Node, World),

@@ -14,6 +14,7 @@ cases() ->
      early_name_keeps_its_policy, early_name_ignores_an_outsider, later_partition_is_left_to_the_policy,
      running_holder_outlives_newcomers_that_have_met, running_holder_outlives_a_newcomer_between,
      slow_stranger_joins_an_early_vm, early_vm_settles_beside_a_settled_one,
+     early_vm_settles_beside_a_plain_one, early_member_asks_the_stranger_through_the_other,
      stalled_holder_outlives_a_restarted_peer].
 
 peers() -> shim_ct:peers(?MODULE, 2).
@@ -320,6 +321,32 @@ early_vm_settles_beside_a_settled_one(Config) ->
     shim_ct:stop(New),
     hold_early(New, new_again, random_exit),
     wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT).
+
+%% Otherwise it would give way to a member of that cluster which resumes from a hang.
+early_vm_settles_beside_a_plain_one(Config) ->
+    [New, Plain] = remora_ct:peers(Config),
+    wait_until(fun() -> element(1, rcall(Plain, erlang, statistics, [wall_clock])) > 6_000 end, ?WAIT),
+    hold_early(New, new, random_exit),
+    connect(New, Plain),
+    wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT).
+
+%% The stranger accepts no connection while its net_kernel is suspended, as behind a NAT.
+early_member_asks_the_stranger_through_the_other(Config) ->
+    [Early, Other] = Vms = remora_ct:peers(Config),
+    with_vm(Config, "zz", fun(Old) ->
+        Holder = hold_plainly(Old, feed),
+        lists:foreach(fun start_early/1, Vms),
+        shim_ct:await_global(Vms),
+        Rival = hold(Early, feed),
+        Locker = shim_ct:lock_global(Old),
+        connect(Old, Other),
+        while_suspended(Old, net_kernel, fun() ->
+            ok = rcall(Old, shimnode, kill, [[Locker]]),
+            wait_until(fun() -> not is_alive(Early, Rival) end, ?WAIT)
+        end),
+        await_holder(Other, feed, Holder),
+        ?assert(is_alive(Old, Holder))
+    end).
 
 with_vm(Config, Name, Test) ->
     Vm = shim_ct:start_vm(Config, Name, shim_ct:peer_opts(?MODULE)),

@@ -200,6 +200,21 @@ TEST_CASE("shard core: a new host catches up when its VM has read a copy that wa
   CHECK(is_catching_up({2, false, 70, 70}));
 }
 
+TEST_CASE("shard core: only the wait for a VM that the host has not met has a limit") {
+  subject s;
+  auto const is_catching_up = [&](shard::replica const& copy) {
+    return s.view({.kind = "k", .count = 2, .vm = "vm@h", .creation = 1, .hosts = true, .replica = copy})
+        .is_catching_up;
+  };
+  s.tell(shard::leader_changed{"b@h"});
+  CHECK(is_catching_up({.scopes = 1}));
+  s.tell(shard::name_held{"$remora/host/2/vm@h/k", 1});
+  CHECK(is_catching_up({.scopes = 1, .has_met_vms = false}));
+  s.now += shard::catch_up::meeting_max;
+  CHECK(is_catching_up({.scopes = 1, .is_whole = false, .has_met_vms = false}));
+  CHECK_FALSE(is_catching_up({.scopes = 1, .has_met_vms = false}));
+}
+
 TEST_CASE("shard core: a host catches up until it has the global names of those that own shards") {
   using enum shard::joins::stage;
   subject s;

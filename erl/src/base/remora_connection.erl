@@ -16,7 +16,10 @@
 %% or ping dials the node until it has connected again.
 -spec close(Vm :: node(), node(), gently | at_once | for_good) -> ok | {error, not_connected}.
 close(Vm, Node, How) ->
-    try erpc:call(Vm, erlang, system_info, [dist_ctrl]) of
+    IsReached = lists:member(Vm, [node() | nodes(connected)]), % A call would dial it.
+    try IsReached andalso erpc:call(Vm, erlang, system_info, [dist_ctrl]) of
+        false ->
+            {error, not_connected};
         Connections ->
             case lists:keyfind(Node, 1, Connections) of
                 false -> {error, not_connected};

@@ -25,7 +25,7 @@
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
 -export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_troubles/2]).
--export([entity_starts/3, scope_progress/1, has_caught_up/1, ask_for_lease/1]).
+-export([entity_starts/3, scope_progress/2, has_caught_up/1, ask_for_lease/1]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -431,16 +431,8 @@ entity_troubles(Kind, Troubles) -> {entity_troubles, Kind, Troubles}.
     request().
 entity_starts(Kind, Starts, Hashes) -> {entity_starts, Kind, Starts, Hashes}.
 
--spec scope_progress(StreamVersion :: non_neg_integer()) -> request().
-scope_progress(Version) -> {scope_progress, Version, met_nodes()}.
+-spec scope_progress(StreamVersion :: non_neg_integer(), Connected :: [node()] | any) -> request().
+scope_progress(Version, Connected) -> {scope_progress, Version, Connected}.
 
 -spec has_caught_up(SingletonRunsOn :: node()) -> request().
-has_caught_up(Node) -> {has_caught_up, Node, met_nodes()}.
-
-%% A VM that takes no part in `global' connects to others only when it has a message for them.
--spec met_nodes() -> [node()] | any.
-met_nodes() ->
-    case remora_state:shares_global() of
-        true -> nodes(connected);
-        false -> any
-    end.
+has_caught_up(Node) -> {has_caught_up, Node}.

@@ -110,11 +110,16 @@ report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen
         Asked -> report_starts(State#state{report = {Asked, At}})
     end.
 
+%% A VM that takes no part in `global' connects to others only when it has a message for them.
 -spec report_scopes(#state{}) -> ok.
 report_scopes(#state{is_catching_up = false}) ->
     ok;
 report_scopes(#state{is_catching_up = true}) ->
-    remora_door:tell(remora_door:scope_progress(remora_state:version())).
+    Connected = case remora_state:shares_global() of
+                    true -> nodes(connected);
+                    false -> any
+                end,
+    remora_door:tell(remora_door:scope_progress(remora_state:version(), Connected)).
 
 %% A durable entity starts without its store, so only the store's answers show that its host works.
 report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State) ->

@@ -39,7 +39,7 @@
                | {exited, pid()}
                | {nodeup | nodedown | unreachable | asked_to_close | join_cancelled, node()}
                | {report, Author :: node(), Lost :: node(), report()}
-               | {lock_for_join, Caller :: pid(), Strangers :: [node()], IsFree :: boolean()}
+               | {lock_for_join, Caller :: pid(), Joining :: [node()], IsFree :: boolean()}
                | {locked_for_join, Stranger :: node()}
                | {timer, Tag :: term()}
                | other
@@ -316,9 +316,9 @@ install(Rules) ->
     end.
 
 -spec observe(#observer{}, sys:system_event(), term()) -> #observer{} | done.
-observe(#observer{view = View} = Observer, {in, Message}, _Name) ->
+observe(Observer, {in, Message}, _Name) ->
     Event = case name_event(Message) of
-                other -> node_event(Message, View);
+                other -> node_event(Message);
                 OfNames -> OfNames
             end,
     notify(Event, Observer#observer{last = Event});
@@ -368,7 +368,7 @@ decider([{lock, {global, [One, Other]}} | _]) when is_pid(One), is_pid(Other) ->
 decider([_ | Extra]) -> decider(Extra);
 decider(_) -> unknown.
 
-node_event(Message, #{joined := Joined}) ->
+node_event(Message) ->
     case remora_otp:is_known() andalso Message of
         {Change, Node, _Info} when Change =:= nodeup; Change =:= nodedown -> {Change, Node};
         {lost_connection, Author, Creation, Id, Lost} ->
@@ -377,8 +377,7 @@ node_event(Message, #{joined := Joined}) ->
         {cancel_connect, Node, _Tag} -> {join_cancelled, Node};
         {timeout, _Timer, Tag} -> {timer, Tag};
         {'$gen_call', {Caller, _}, {set_lock, {global, [A, B]}}} when is_pid(A), is_pid(B) ->
-            Strangers = [node(A), node(B)] -- [node() | Joined],
-            {lock_for_join, Caller, Strangers, not ets:member(global_locks, global)};
+            {lock_for_join, Caller, [node(A), node(B)], not ets:member(global_locks, global)};
         {'$gen_cast', {lock_set, Locker, true, _, _}} -> {locked_for_join, node(Locker)};
         _ -> other
     end.

@@ -136,14 +136,17 @@ end_livelock(_Event, _View, Cancels) ->
 
 %% Every join of a member locks this VM before the names are exchanged. So that is where
 %% remora_join_core learns of the stranger, and gives up names before the join can see them.
-hold_join({lock_for_join, _Caller, Strangers, true}, _View) ->
-    case lists:all(fun remora_join_server:may_join/1, Strangers) of
-        true -> ok;
-        false -> remora_global:refuse_lock()
+hold_join({lock_for_join, _Caller, [One, Other], true}, #{joined := Joined}) ->
+    Refused = [Stranger || {Stranger, Member} <- [{One, Other}, {Other, One}],
+                           not lists:member(Stranger, [node() | Joined]),
+                           not remora_join_server:may_join(Stranger, Member)],
+    case Refused of
+        [] -> ok;
+        _ -> remora_global:refuse_lock()
     end;
 %% The stranger may have ended another join since this VM was locked.
 hold_join({locked_for_join, Stranger}, _View) ->
-    _ = remora_join_server:may_join(Stranger),
+    _ = remora_join_server:may_join(Stranger, node()),
     ok;
 hold_join(new_view, View) ->
     remora_join_server:set_view(View);

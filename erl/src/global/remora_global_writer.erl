@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_global_writer).
 
--export([start_link/0, submit/5, write/3, release/1, held/1, is_meant/2]).
+-export([start_link/0, submit/5, write/3, release/2, held/1, is_meant/2]).
 -export([init/1]).
 
 -export_type([request/0, answer/0]).
@@ -95,7 +95,7 @@ refuse(Writes, Timeout, Owner) ->
 %% The callers have been told that these registrations failed, and no table has them.
 undo(Answers) ->
     Granted = [{Name, Pid} || {#write{request = {_, Name, Pid, _}}, yes} <- Answers],
-    lists:foreach(fun release/1, lists:filtermap(fun held/1, Granted)).
+    release(lists:filtermap(fun held/1, Granted), fun(_Left) -> ok end).
 
 %% @doc The registration, if this process has the name now.
 -spec held({Name :: term(), pid()}) -> {true, {Name :: term(), registration()}} | false.
@@ -105,13 +105,24 @@ held({Name, Pid}) ->
         _ -> false
     end.
 
-%% @doc Removes this registration, however long that takes. A node that hangs is disconnected after
-%% net_ticktime.
--spec release({Name :: term(), registration()}) -> ok.
-release({Name, Registration} = Held) ->
-    case write({unregister, Name}, [Registration], infinity) of
-        {error, {timeout, _}} -> release(Held);
-        _ -> ok
+%% @doc Removes these registrations, however long that takes. A node that hangs is disconnected
+%% after net_ticktime. The caller must ignore the answers that it is sent.
+-spec release([{Name :: term(), registration()}], Progress :: fun((Left :: integer()) -> term())) ->
+    ok.
+release(Held, Progress) ->
+    release_rounds([#write{request = {unregister, Name}, meant = [Meant], deadline = infinity}
+                    || {Name, Meant} <- Held], Progress).
+
+release_rounds([], _Progress) ->
+    ok;
+release_rounds(Writes, Progress) ->
+    case run_round(Writes, self()) of
+        {[{_, {error, {timeout, _}}}], _, _} ->
+            release_rounds(Writes, Progress);
+        {_, Later, HeldMs} ->
+            _ = Progress(length(Later)),
+            _ = [pause(Writes, HeldMs) || Later =/= []],
+            release_rounds(Later, Progress)
     end.
 
 %% @doc The write runs in the caller.

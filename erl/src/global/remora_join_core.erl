@@ -15,25 +15,25 @@
 %%% @private
 -module(remora_join_core).
 
--export([new/2, handle/3, is_early/1]).
+-export([new/2, handle/3]).
 
 -export_type([state/0, event/0, effect/0, question/0, own_name/0, doubts/0, conflict/0, rank/0]).
 
 -type ms() :: integer().
 -type from() :: term().
 -type own_name() :: {Name :: term(), pid(), Resolver :: atom()}.
-%% These names are compared although the VM is not early.
--type doubts() :: #{own_name() => {early | hung, Until :: ms()}}.
+%% The names that this VM had when it hung, and the members that it lost while it was early.
+-type doubts() :: #{own_name() | {lost, node()} => Until :: ms()}.
 %% An early VM counts from its first grant, and any other from its start, by the system's time. Both
 %% VMs compare the same two numbers, so they agree even if their clocks do not.
 -type rank() :: {since | started, ms()} | native | silent.
 -type conflict() :: #{own := own_name(), holder := pid(), ours := rank(), theirs := rank(),
                       copies := [node()]}.
--type comparison() :: #{node := node(), members := [node()], is_early := boolean(),
-                        doubts := doubts()}.
+-type comparison() :: #{node := node(), relay := node() | none, members := [node()],
+                        is_early := boolean(), doubts := doubts()}.
 -type question() :: dials | joins | {peers, MayHaveOutsiders :: boolean()}
                   | {is_taken, from(), Names :: [term()], Timeout :: ms()}
-                  | {is_settled, node()}
+                  | {standing, node()}
                   | {conflicts, join | {loss, Until :: ms()}, comparison()}.
 -type event() :: {await_hosts, from()}
                | {await_names, from(), Names :: [term()], Deadline :: ms() | infinity}
@@ -42,8 +42,9 @@
                | report_failed
                | granted
                | {view, Joined :: [node()], Companion :: node()}
-               | {lost, [node()], Companion :: node(), HasHung :: boolean(), [own_name()]}
-               | {may_join, from(), Stranger :: node()}
+               | {lost, Members :: [node()], HasDiscovery :: boolean()}
+               | {hung, Lost :: [node()], [own_name()]}
+               | {may_join, from(), Stranger :: node(), JoiningMember :: node()}
                | {answer, question(), term()}
                | {timer, term()}.
 -type effect() :: {reply, from(), term()}
@@ -62,6 +63,8 @@
 -define(ASK_MS, 500).
 -define(JOINS_MS, 100).
 -define(EARLY_MS, 60_000).
+-define(BOOT_MS, 5_000).    % A VM that has run longer without remora is no newcomer.
+-define(FORGET_MS, 10_000). % OTP tries a join again well within this time.
 -define(HUNG_MS, 3_000).
 -define(RETRY_MS, 100).
 -define(HOLD_MS, 1_000).    % The name server waits this long for a comparison.
@@ -78,12 +81,13 @@
     %% A VM that has the names of a cluster stays `joined', also when its companion restarts.
     first_joins = unreported :: unreported | unknown | open | joined,
     members = [] :: [node()],
-    phase :: alone | among_early | settled,
+    phase :: alone | {among_early, Until :: ms()} | settled,
     has_granted = false :: boolean(),
     doubts :: doubts(),
     %% A stranger is `compared' if its answer came too late for the join that waited for it.
-    strangers = #{} :: #{node() => {{asking, from() | none} | silent | compared, Since :: ms()}},
-    given_up = [] :: [own_name()]
+    strangers = #{} :: #{node() => {{asking, from() | none} | {silent | compared, At :: ms()},
+                                    FirstAsked :: ms()}},
+    given_up = #{} :: #{own_name() => []}
 }).
 -opaque state() :: #state{}.
 
@@ -92,9 +96,6 @@
 new(IsSettled, Doubts) ->
     Phase = case IsSettled of true -> settled; false -> alone end,
     {#state{phase = Phase, doubts = Doubts}, [{timer, doubts, 0} || map_size(Doubts) > 0]}.
-
--spec is_early(state()) -> boolean().
-is_early(#state{phase = Phase, has_granted = HasGranted}) -> HasGranted andalso Phase =/= settled.
 
 -spec handle(event(), Now :: ms(), state()) -> {state(), [effect()]}.
 handle({answer, Question, Answer}, Now, #state{polls = Polls} = State) ->
@@ -130,32 +131,38 @@ handle(report_failed, _Now, State) ->
 handle(granted, _Now, #state{members = Members} = State) ->
     Next = State#state{has_granted = true},
     {Next, ask_if_settled(Members, Next)};
-handle({view, Joined, Companion}, _Now, #state{members = Before, phase = Phase} = State) ->
+handle({view, Joined, Companion}, Now, #state{members = Before, phase = Phase} = State) ->
     Next = State#state{members = Joined, strangers = maps:without(Joined, State#state.strangers)},
     Asks = ask_if_settled(Joined -- [Companion | Before], Next),
     case {Phase, Joined -- [Companion]} of
-        {alone, [_ | _]} -> {Next#state{phase = among_early}, [{timer, early, ?EARLY_MS} | Asks]};
-        _ -> {Next, Asks}
-    end;
-handle({lost, Lost, Companion, HasHung, OwnNames}, Now, State) ->
-    {Settled, Effects} = settle_at_loss(Lost -- [Companion], OwnNames, Now, State),
-    case HasHung andalso OwnNames of
-        [_ | _] ->
-            {Next, Doubted} = doubt(OwnNames, hung, ?HUNG_MS, Now, Settled),
-            Asks = [compare({loss, Now + ?HUNG_MS}, Node, ?RETRY_MS, Next) || Node <- Lost],
-            {Next, Effects ++ Doubted ++ Asks};
+        {alone, [_ | _]} ->
+            {Next#state{phase = {among_early, Now + ?EARLY_MS}},
+             [{timer, early, ?EARLY_MS} | Asks]};
         _ ->
-            {Settled, Effects}
+            {Next, Asks}
     end;
-handle({may_join, From, Node}, Now, #state{strangers = Strangers} = State) ->
-    case maps:get(Node, Strangers, {silent, Now}) of
-        {Status, Since} when Status =:= compared; Now - Since >= ?LIMIT_MS ->
+%% A lost member may have hung, and then gives way only to a VM that is not early. So this VM
+%% settles, but for the rest of its minute it still gives way to the holders on all other nodes.
+handle({lost, Members, HasDiscovery}, Now, State) ->
+    Ends = [Until || HasDiscovery, Until <- early_until(State)],
+    Lost = maps:from_list([{{lost, Node}, Until} || Until <- Ends, Node <- Members]),
+    {Doubting, Doubted} = doubt(Lost, Now, State),
+    {Next, Settled} = settle(Doubting),
+    {Next, Doubted ++ Settled};
+handle({hung, Lost, OwnNames}, Now, State) ->
+    Until = Now + ?HUNG_MS,
+    {Next, Doubted} = doubt(maps:from_keys(OwnNames, Until), Now, State),
+    Asks = [compare({loss, Until}, Node, none, ?RETRY_MS, Next) || OwnNames =/= [], Node <- Lost],
+    {Next, Doubted ++ Asks};
+handle({may_join, From, Node, Member}, Now, #state{strangers = Strangers} = State) ->
+    case maps:get(Node, Strangers, {{silent, Now}, Now}) of
+        {{Status, _}, Since} when Status =:= compared; Now - Since >= ?LIMIT_MS ->
             {State, [{reply, From, true}]};
         {{asking, _}, _Since} ->
             {State, [{reply, From, false}]};
-        {silent, Since} ->
+        {{silent, _}, Since} ->
             {State#state{strangers = Strangers#{Node => {{asking, From}, Since}}},
-             [compare(join, Node, 0, State), {timer, {hold, From, Node}, ?HOLD_MS}]}
+             [compare(join, Node, Member, 0, State), {timer, {hold, From, Node}, ?HOLD_MS}]}
     end.
 
 timer({is_taken, From, _, _} = Question, _Now, #state{name_waiters = Waiters} = State) ->
@@ -165,9 +172,7 @@ timer(names, _Now, State) ->
 timer(early, _Now, State) ->
     settle(State);
 timer(doubts, Now, #state{doubts = Before} = State) ->
-    Doubts = maps:filter(fun(_, {_Why, Until}) -> Until > Now end, Before),
-    Timers = [{timer, doubts, Until - Now} || {_, Until} <- lists:usort(maps:values(Doubts))],
-    {State#state{doubts = Doubts}, [{publish, {doubts, Doubts}} | lists:sublist(Timers, 1)]};
+    publish_doubts(maps:filter(fun(_, Until) -> Until > Now end, Before), Now, State);
 timer({hold, From, Node}, _Now, #state{strangers = Strangers} = State) ->
     case Strangers of
         #{Node := {{asking, From}, Since}} ->
@@ -177,7 +182,7 @@ timer({hold, From, Node}, _Now, #state{strangers = Strangers} = State) ->
             {State, []}
     end;
 timer({told, OwnNames}, _Now, #state{given_up = GivenUp} = State) ->
-    {State#state{given_up = GivenUp -- OwnNames}, []};
+    {State#state{given_up = maps:without(OwnNames, GivenUp)}, []};
 timer({forget, Node, Entry}, _Now, #state{strangers = Strangers} = State) ->
     case Strangers of
         #{Node := Entry} -> {State#state{strangers = maps:remove(Node, Strangers)}, []};
@@ -211,20 +216,22 @@ answer({is_taken, From, _, _}, IsTaken, _Now, #state{name_waiters = Waiters} = S
     end;
 answer(joins, Joins, Now, State) ->
     report_joins(Joins, Now, State);
-answer({is_settled, _Node}, true, _Now, State) ->
-    settle(State);
-answer({is_settled, _Node}, false, _Now, State) ->
-    {State, []};
+answer({standing, _Node}, Standing, _Now, State) ->
+    case Standing of
+        settled -> settle(State);
+        {without_remora, UptimeMs} when UptimeMs >= ?BOOT_MS -> settle(State);
+        _ -> {State, []}
+    end;
 answer({conflicts, {loss, Until}, _} = Question, silent, Now, State) ->
     {State, [{ask, Question, ?RETRY_MS} || Now < Until]};
-answer({conflicts, join, #{node := Node}}, silent, _Now, State) ->
-    end_comparison(Node, silent, State, []);
-answer({conflicts, Cause, #{node := Node} = Comparison}, Conflicts, _Now, State) ->
+answer({conflicts, join, #{node := Node}}, silent, Now, State) ->
+    end_comparison(Node, {silent, Now}, State, []);
+answer({conflicts, Cause, #{node := Node} = Comparison}, Conflicts, Now, State) ->
     Verdicts = [{Conflict, verdict(Conflict, Comparison)} || Conflict <- Conflicts],
     {Next, Effects} = give_up(Verdicts, State),
     case {Cause, lists:keymember(unknown, 2, Verdicts)} of
-        {join, false} -> end_comparison(Node, compared, Next, Effects);
-        {join, true} -> end_comparison(Node, silent, Next, Effects);
+        {join, false} -> end_comparison(Node, {compared, Now}, Next, Effects);
+        {join, true} -> end_comparison(Node, {silent, Now}, Next, Effects);
         {{loss, _}, _} -> {Next, Effects}
     end.
 
@@ -280,54 +287,54 @@ report_joins(#{connected := Connected, joined := Joined, pending := Pending} = J
 
 %% ---- Who gives way ------------------------------------------------------------------------------
 
-ask_if_settled(Nodes, State) -> [{ask, {is_settled, Node}, 0} || is_early(State), Node <- Nodes].
+is_early(#state{phase = Phase, has_granted = HasGranted}) -> HasGranted andalso Phase =/= settled.
+
+ask_if_settled(Nodes, State) -> [{ask, {standing, Node}, 0} || is_early(State), Node <- Nodes].
 
 settle(#state{phase = settled} = State) -> {State, []};
 settle(State) -> {State#state{phase = settled}, [{publish, settled}]}.
 
-%% The lost member may have hung, and then gives way only to a VM that is not early. The names that
-%% this VM has so far stay as doubtful as they were.
-settle_at_loss([], _OwnNames, _Now, State) ->
-    {State, []};
-settle_at_loss(_Members, OwnNames, Now, State) ->
-    Early = [Own || is_early(State), Own <- OwnNames],
-    {Doubting, Doubted} = doubt(Early, early, ?EARLY_MS, Now, State),
-    {Next, Settled} = settle(Doubting),
-    {Next, Doubted ++ Settled}.
+early_until(#state{phase = {among_early, Until}}) -> [Until];
+early_until(#state{doubts = Doubts}) -> [Until || {{lost, _}, Until} <- maps:to_list(Doubts)].
 
-doubt([], _Why, _Ms, _Now, State) ->
+doubt(New, _Now, State) when map_size(New) =:= 0 ->
     {State, []};
-doubt(OwnNames, Why, Ms, Now, #state{doubts = Before} = State) ->
-    Doubts = maps:merge(Before, maps:from_keys(OwnNames, {Why, Now + Ms})),
-    {State#state{doubts = Doubts}, [{publish, {doubts, Doubts}}, {timer, doubts, Ms}]}.
+doubt(New, Now, #state{doubts = Before} = State) ->
+    publish_doubts(maps:merge(Before, New), Now, State).
 
-compare(Cause, Node, AfterMs, #state{members = Members, doubts = Doubts} = State) ->
-    Comparison = #{node => Node, members => Members, is_early => is_early(State), doubts => Doubts},
+publish_doubts(Doubts, Now, State) ->
+    First = lists:sublist(lists:usort(maps:values(Doubts)), 1),
+    Timers = [{timer, doubts, max(0, Until - Now)} || Until <- First],
+    {State#state{doubts = Doubts}, [{publish, {doubts, Doubts}} | Timers]}.
+
+compare(Cause, Node, Relay, AfterMs, #state{members = Members, doubts = Doubts} = State) ->
+    IsEarly = is_early(State) orelse [Lost || {lost, Lost} <- maps:keys(Doubts)] =/= [],
+    Comparison = #{node => Node, relay => Relay, members => Members, is_early => IsEarly,
+                   doubts => Doubts},
     {ask, {conflicts, Cause, Comparison}, AfterMs}.
 
 %% A comparison in time counts only for its own join, because the stranger's names can change.
 end_comparison(Node, Outcome, #state{strangers = Strangers} = State, Effects) ->
     case {maps:get(Node, Strangers, none), Outcome} of
-        {{{asking, From}, _}, compared} when From =/= none ->
+        {{{asking, From}, _}, {compared, _}} when From =/= none ->
             {State#state{strangers = maps:remove(Node, Strangers)},
              Effects ++ [{reply, From, true}]};
         {{{asking, From}, Since}, _} ->
             Entry = {Outcome, Since},
             Refusal = [{reply, From, false} || From =/= none],
             {State#state{strangers = Strangers#{Node := Entry}},
-             Effects ++ [{timer, {forget, Node, Entry}, 2 * ?LIMIT_MS} | Refusal]};
+             Effects ++ [{timer, {forget, Node, Entry}, ?FORGET_MS} | Refusal]};
         _ ->
             {State, Effects}
     end.
 
 %% A VM that has restarted during the hang and could join nobody gives way itself.
-verdict(#{own := Own, theirs := Theirs} = Conflict, #{is_early := IsEarly, doubts := Doubts}) ->
-    {Why, _Until} = maps:get(Own, Doubts, {none, 0}),
-    case {Why, is_arbitrary(Own), Theirs} of
-        {hung, true, {since, _}} when not IsEarly -> keeps;
-        {hung, true, {since, _}} -> by_rank(Conflict);
-        {hung, _, _} -> hung;
-        {_, true, _} when IsEarly; Why =:= early -> by_rank(Conflict);
+verdict(#{own := Own, holder := Holder} = Conflict, #{is_early := IsEarly, doubts := Doubts}) ->
+    WasMember = is_map_key({lost, node(Holder)}, Doubts),
+    case {is_map_key(Own, Doubts), is_arbitrary(Own), map_get(theirs, Conflict)} of
+        {true, true, {since, _}} -> by_rank(Conflict);
+        {true, _, _} -> hung;
+        {false, true, _} when IsEarly, not WasMember -> by_rank(Conflict);
         _ -> keeps
     end.
 
@@ -344,7 +351,7 @@ is_arbitrary({_Name, _Pid, Resolver}) ->
 give_up(Verdicts, #state{given_up = Before} = State) ->
     Effects = [{give_up, Conflict, Why} || {#{own := Own} = Conflict, Why} <- Verdicts,
                                            Why =:= early orelse Why =:= hung,
-                                           not lists:member(Own, Before)],
+                                           not is_map_key(Own, Before)],
     GivenUp = [Own || {give_up, #{own := Own}, _} <- Effects],
     Timers = [{timer, {told, GivenUp}, ?HOLD_MS} || GivenUp =/= []],
-    {State#state{given_up = GivenUp ++ Before}, Effects ++ Timers}.
+    {State#state{given_up = maps:merge(Before, maps:from_keys(GivenUp, []))}, Effects ++ Timers}.

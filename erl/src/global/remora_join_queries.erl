@@ -35,11 +35,18 @@ answer(joins, _AwaitReplica) ->
         _ ->
             #{joined => Nodes, pending => [], has_members => false}
     end;
-answer({is_settled, Node}, _AwaitReplica) ->
-    Nodes = remora_global:connected([Node]),
-    remora_erpc:multicall(Nodes, remora_state, early_names, [], infinity) =:= [{ok, joined}];
-answer({conflicts, Cause, #{node := Node, members := Members}}, _AwaitReplica) ->
-    Conflicts = conflicts(Node, own_names(), Members),
+answer({standing, Node}, _AwaitReplica) ->
+    Questions = [{remora_state, early_names, []}, {remora_state, is_running, []},
+                 {erlang, system_info, [start_time]}, {erlang, monotonic_time, []}],
+    Calls = [{On, Question} || On <- remora_global:connected([Node]), Question <- Questions],
+    case remora_erpc:call_all(Calls, infinity) of
+        [{ok, joined} | _] -> settled;
+        [_, IsRunning, {ok, Start}, {ok, Now}] when IsRunning =/= {ok, true} ->
+            {without_remora, erlang:convert_time_unit(Now - Start, native, millisecond)};
+        _ -> unknown
+    end;
+answer({conflicts, Cause, #{node := Node} = Comparison}, _AwaitReplica) ->
+    Conflicts = conflicts(own_names(), Comparison),
     _ = [close_if_hidden(Node) || Cause =/= join],
     Conflicts.
 
@@ -131,48 +138,72 @@ own_names() ->
 
 %% The calls have no timeout, because the core decides how long a join waits. None of them needs a
 %% name server, which may itself be waiting for such an answer.
-conflicts(_Node, [], _Members) ->
+conflicts([], _Comparison) ->
     [];
-conflicts(Node, OwnNames, Members) ->
-    case call(Node, global, registered_names, []) of
-        {ok, Names} when is_list(Names) ->
+conflicts(OwnNames, #{node := Node, relay := Relay, members := Members}) ->
+    case ask(Node, Relay, [{global, registered_names, []}]) of
+        [{ok, Names}] when is_list(Names) ->
             Theirs = maps:from_keys(Names, []),
             Shared = [Own || {Name, _, _} = Own <- OwnNames, is_map_key(Name, Theirs)],
-            describe(Node, Shared, Members);
-        {error, {nodedown, _}} ->
+            Rivals = [{Own, Holder} || {Own, Holder} <- holders_on(Node, Relay, Shared),
+                                       is_pid(Holder), node(Holder) =/= node()],
+            describe(Rivals, hd(remora_global:connected([Node]) ++ [Relay]), Members);
+        [{error, {nodedown, _}}] ->
             silent;
         _ ->
             []
     end.
 
-describe(Node, Shared, Members) ->
-    Rivals = [{Own, Holder} || {Own, {ok, Holder}} <- holders_on(Node, Shared),
-                               is_pid(Holder), node(Holder) =/= node()],
+describe(Rivals, Relay, Members) ->
     Hosts = lists:usort([node(Holder) || {_, Holder} <- Rivals]),
-    Ranks = maps:from_list([{Host, rank(Host)} || Host <- [node() | Hosts]]),
+    Ranks = maps:from_list([{Host, rank(Host, Relay)} || Host <- [node() | Hosts]]),
     Contested = [Own || {Own, _} <- Rivals],
     Copies = [{Own, Member} || Member <- remora_global:connected(Members),
-                               {Own, {ok, Pid}} <- holders_on(Member, Contested),
-                               Pid =:= element(2, Own)],
+                               {{_, Pid, _} = Own, Pid} <- holders_on(Member, none, Contested)],
     CopiesOf = maps:groups_from_list(fun({Own, _}) -> Own end, fun({_, On}) -> On end, Copies),
     [#{own => Own, holder => Holder, copies => maps:get(Own, CopiesOf, []),
        ours => map_get(node(), Ranks), theirs => map_get(node(Holder), Ranks)}
      || {Own, Holder} <- Rivals].
 
-holders_on(Node, OwnNames) ->
-    Lookups = [{Node, {global, whereis_name, [Name]}} || {Name, _, _} <- OwnNames],
-    lists:zip(OwnNames, remora_erpc:call_all(Lookups, infinity)).
+%% A native node takes one name at a time.
+holders_on(_Node, _Relay, []) ->
+    [];
+holders_on(Node, Relay, OwnNames) ->
+    Names = [Name || {Name, _, _} <- OwnNames],
+    case ask(Node, Relay, [{lists, map, [fun global:whereis_name/1, Names]}]) of
+        [{ok, Holders}] ->
+            lists:zip(OwnNames, Holders);
+        _ ->
+            Answers = ask(Node, Relay, [{global, whereis_name, [Name]} || Name <- Names]),
+            [{Own, Holder} || {Own, {ok, Holder}} <- lists:zip(OwnNames, Answers)]
+    end.
 
-rank(Node) ->
+rank(Node, Relay) ->
     Questions = [{remora_state, early_names, []}, {erlang, system_info, [start_time]},
                  {erlang, time_offset, []}],
-    case remora_erpc:call_all([{Node, Question} || Question <- Questions], infinity) of
+    case ask(Node, Relay, Questions) of
         [{ok, {since, _} = Since}, _, _] -> Since;
         [_, {ok, Start}, {ok, Offset}] ->
             {started, erlang:convert_time_unit(Start + Offset, native, millisecond)};
         [_, _, {error, {nodedown, _}}] -> silent;
         _ -> native
     end.
+
+%% A node may accept no connections, so one that is not connected is asked through a relay that is.
+%% A native node relays nothing.
+ask(Node, Relay, Calls) ->
+    IsConnected = lists:member(Node, [node() | nodes(connected)]),
+    Relayed = [{On, {rpc, call, [Node, Module, Function, Args]}}
+               || not IsConnected, On <- remora_global:connected([Relay]),
+                  {Module, Function, Args} <- Calls],
+    case remora_erpc:call_all(Relayed, infinity) of
+        [{ok, _} | _] = Answers -> [unwrap(Answer, Node) || Answer <- Answers];
+        _ -> remora_erpc:call_all([{Node, Call} || Call <- Calls], infinity)
+    end.
+
+unwrap({ok, {badrpc, nodedown}}, Node) -> {error, {nodedown, Node}};
+unwrap({ok, {badrpc, Reason}}, _Node) -> {error, Reason};
+unwrap(Answer, _Node) -> Answer.
 
 %% Another VM's companion may have restarted as a hidden node, and nothing else would close the
 %% connection to it.
@@ -181,5 +212,3 @@ close_if_hidden(Node) ->
         {Node, _} -> false;
         _ -> lists:member(Node, nodes(hidden)) andalso remora_link:disconnect(Node)
     end.
-
-call(Node, Module, Function, Args) -> remora_erpc:call(Node, Module, Function, Args, infinity).

@@ -6,7 +6,7 @@
 
 -export([start_link/1, await_names/2, await_answering_hosts/0, companion_started/0]).
 %% The name server calls these.
--export([set_view/1, may_join/1]).
+-export([set_view/1, may_join/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([runtime/0]).
@@ -72,10 +72,10 @@ companion_started() -> gen_server:cast(?MODULE, companion_started).
 set_view(#{joined := Joined, lost := Lost}) ->
     gen_server:cast(?MODULE, {view, Joined, Lost, remora_state:dialled_companion()}).
 
-%% @doc Whether a member may join the stranger now. Names that give way are deleted by then.
--spec may_join(Stranger :: node()) -> boolean().
-may_join(Stranger) ->
-    try not has_doubts() orelse gen_server:call(?MODULE, {may_join, Stranger}, ?ANSWER_MS)
+%% @doc Whether the member may join the stranger now. Names that give way are deleted by then.
+-spec may_join(Stranger :: node(), Member :: node()) -> boolean().
+may_join(Stranger, Member) ->
+    try not has_doubts() orelse gen_server:call(?MODULE, {may_join, Stranger, Member}, ?ANSWER_MS)
     catch exit:_ -> false
     end.
 
@@ -100,8 +100,8 @@ handle_call({await_names, Names, Deadline}, From, State) ->
     {noreply, step({await_names, From, Names, Deadline}, State)};
 handle_call(await_hosts, From, State) ->
     {noreply, step({await_hosts, From}, State)};
-handle_call({may_join, Stranger}, From, State) ->
-    {noreply, step({may_join, From, Stranger}, State)};
+handle_call({may_join, Stranger, Member}, From, State) ->
+    {noreply, step({may_join, From, Stranger, Member}, State)};
 handle_call(_Other, _From, State) ->
     {reply, {error, unknown_request}, State}.
 
@@ -110,16 +110,12 @@ handle_cast(granted, State) ->
     {noreply, step(granted, State)};
 handle_cast(companion_started, State) ->
     {noreply, step({companion_started, nodes()}, State)};
-handle_cast({view, Joined, [], Companion}, State) ->
-    {noreply, step({view, Joined, Companion}, State)};
-handle_cast({view, Joined, Lost, Companion}, {Core, #{has_just_resumed := HasHung}} = State) ->
-    IsResumed = try HasHung() catch exit:_ -> false end,
-    Names = case IsResumed orelse remora_join_core:is_early(Core) of
-                true -> remora_join_queries:own_names();
-                false -> []
-            end,
-    Viewed = step({view, Joined, Companion}, State),
-    {noreply, step({lost, Lost, Companion, IsResumed, Names}, Viewed)};
+handle_cast({view, Joined, Lost, Companion}, {_, Runtime} = State) ->
+    Members = Lost -- [Companion],
+    Events = [{view, Joined, Companion}]
+        ++ [{lost, Members, remora_state:first_round() =/= none} || Members =/= []]
+        ++ [{hung, Lost, remora_join_queries:own_names()} || Lost =/= [], has_hung(Runtime)],
+    {noreply, lists:foldl(fun step/2, State, Events)};
 handle_cast(_Other, State) ->
     {noreply, State}.
 
@@ -133,6 +129,11 @@ handle_info({?MODULE, Event}, State) ->
     {noreply, step(Event, State)};
 handle_info(_Other, State) ->
     {noreply, State}.
+
+has_hung(#{has_just_resumed := HasJustResumed}) ->
+    try HasJustResumed()
+    catch exit:_ -> false % The process that knows it is restarting.
+    end.
 
 step(Event, {Before, Runtime}) ->
     {Core, Effects} = remora_join_core:handle(Event, erlang:monotonic_time(millisecond), Before),

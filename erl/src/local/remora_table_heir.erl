@@ -241,21 +241,14 @@ clear_sidecar(Sidecar) ->
 %% Either of these two processes completes the release if the other is ended.
 -spec ensure_release([held()], Owner :: pid()) -> ok.
 ensure_release(Names, Owner) ->
-    {_, Monitor} = spawn_monitor(fun() -> release(Names, length(Names), Owner) end),
+    Progress = fun(Left) -> Owner ! {names_left, Left} end,
+    {_, Monitor} = spawn_monitor(fun() -> remora_global_writer:release(Names, Progress) end),
     receive
         {'DOWN', Monitor, process, _, normal} ->
             ok;
         {'DOWN', Monitor, process, _, _} ->
             receive after ?RETRY_MS -> ensure_release(Names, Owner) end
     end.
-
--spec release([held()], Count :: non_neg_integer(), Owner :: pid()) -> ok.
-release([], 0, _Owner) ->
-    ok;
-release([Name | Later], Count, Owner) ->
-    ok = remora_global_writer:release(Name),
-    Owner ! {names_left, Count - 1},
-    release(Later, Count - 1, Owner).
 
 %% It waits for any number of names, but not for a `global' that is stuck.
 -spec await_releases(Left :: non_neg_integer()) -> ok.
