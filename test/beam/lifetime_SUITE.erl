@@ -420,7 +420,8 @@ begin_registration(Name, Pid) ->
 
 releasers() ->
     [Pid || Pid <- processes(), {_, Stack} <- [process_info(Pid, current_stacktrace)],
-            lists:keymember(remora_table_heir, 1, Stack)].
+            lists:keymember(remora_table_heir, 1, Stack)
+                orelse lists:keymember(release_rounds, 2, Stack)].
 
 %% Returns the timer that was to end the entries.
 take_expiry() ->
