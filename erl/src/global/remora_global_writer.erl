@@ -57,8 +57,10 @@ serve([], Owner) ->
 serve(Writes, Owner) ->
     Waiting = Writes ++ take_writes(?ROUND_WRITES - length(Writes)),
     {Answers, Later, HeldMs} = run_round(Waiting, Owner),
+    %% An owner that ends after the reply may have confirmed the writes, which must then stay.
+    IsAwaited = is_process_alive(Owner),
     reply(Answers, Owner),
-    case {is_process_alive(Owner), Answers} of
+    case {IsAwaited, Answers} of
         {false, _} ->
             undo(Answers),
             exit(normal);
