@@ -14,6 +14,7 @@ cases() ->
      early_name_keeps_its_policy, early_name_ignores_an_outsider, later_partition_is_left_to_the_policy,
      running_holder_outlives_newcomers_that_have_met, running_holder_outlives_a_newcomer_between,
      slow_stranger_joins_an_early_vm, early_vm_settles_beside_a_settled_one,
+     late_first_name_is_early_too, native_holder_outlives_a_late_newcomer,
      early_vm_settles_beside_a_plain_one, early_member_asks_the_stranger_through_the_other,
      stalled_holder_outlives_a_restarted_peer].
 
@@ -321,6 +322,41 @@ early_vm_settles_beside_a_settled_one(Config) ->
     shim_ct:stop(New),
     hold_early(New, new_again, random_exit),
     wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT).
+
+%% The companions have run for a while too, and do not run remora's package.
+late_first_name_is_early_too(Config) ->
+    [First, Second] = Vms = remora_ct:peers(Config),
+    with_vm(Config, "zz", fun(Old) ->
+        Holder = hold_plainly(Old, feed),
+        lists:foreach(fun start_early/1, Vms),
+        shim_ct:await_global(Vms),
+        timer:sleep(5_500),
+        Rival = hold(First, feed),
+        connect(Second, Old),
+        assert_gives_way(First, Rival, Old, Holder, [Second])
+    end).
+
+%% OTP would keep the holder on the smaller node.
+native_holder_outlives_a_late_newcomer(Config) ->
+    Options = (remora_ct:opts(Config))#{name => remora_ct:unique("zz")},
+    #{node := Node} = Native = remora_ct:start_remora(Options),
+    New = peer(1, Config),
+    try
+        Holder = run(New, fun() -> name_a_native_process(Node, feed) end),
+        Rival = hold_early(New, feed, random_exit),
+        connect(New, Native),
+        await_holder(New, feed, Holder),
+        ?assertNot(is_alive(New, Rival))
+    after
+        remora_ct:stop(Native)
+    end.
+
+name_a_native_process(Node, Name) ->
+    Pid = erpc:call(Node, erlang, whereis, [rex]),
+    yes = gen_server:call({remora, Node}, {register_name, Name, Pid, random_exit}, ?WAIT),
+    ok = remora_link:disconnect(Node),
+    wait_until(fun() -> global:whereis_name(Name) =:= undefined end, ?WAIT),
+    Pid.
 
 %% Otherwise it would give way to a member of that cluster which resumes from a hang.
 early_vm_settles_beside_a_plain_one(Config) ->

@@ -26,7 +26,7 @@
 -type doubts() :: #{own_name() | {lost, node()} => Until :: ms()}.
 %% An early VM counts from its first grant, and any other from its start, by the system's time. Both
 %% VMs compare the same two numbers, so they agree even if their clocks do not.
--type rank() :: {since | started, ms()} | native | silent.
+-type rank() :: {since | started, ms()} | clockless | silent.
 -type conflict() :: #{own := own_name(), holder := pid(), ours := rank(), theirs := rank(),
                       copies := [node()]}.
 -type comparison() :: #{node := node(), relay := node() | none, members := [node()],

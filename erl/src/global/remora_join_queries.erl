@@ -7,6 +7,9 @@
 -define(ASK_MS, 500).
 -define(VIEW_MS, 1_000).
 -define(DIALS_MS, 5_000).
+%% A native node answers only the first two.
+-define(CLOCK, [{erlang, system_info, [start_time]}, {erlang, monotonic_time, []},
+                {erlang, time_offset, []}]).
 
 -spec answer(remora_join_core:question(), AwaitReplica :: fun((timeout()) -> boolean())) -> term().
 answer(dials, _AwaitReplica) ->
@@ -36,14 +39,16 @@ answer(joins, _AwaitReplica) ->
             #{joined => Nodes, pending => [], has_members => false}
     end;
 answer({standing, Node}, _AwaitReplica) ->
-    Questions = [{remora_state, early_names, []}, {remora_state, is_running, []},
-                 {erlang, system_info, [start_time]}, {erlang, monotonic_time, []}],
+    Questions = [{remora_state, early_names, []}, {remora_state, is_running, []} | ?CLOCK],
     Calls = [{On, Question} || On <- remora_global:connected([Node]), Question <- Questions],
     case remora_erpc:call_all(Calls, infinity) of
-        [{ok, joined} | _] -> settled;
-        [_, IsRunning, {ok, Start}, {ok, Now}] when IsRunning =/= {ok, true} ->
+        [{ok, joined} | _] ->
+            settled;
+        %% A companion is as new as its VM, however long it has run.
+        [_, IsRunning, {ok, Start}, {ok, Now}, {ok, _OffsetOfVm}] when IsRunning =/= {ok, true} ->
             {without_remora, erlang:convert_time_unit(Now - Start, native, millisecond)};
-        _ -> unknown
+        _ ->
+            unknown
     end;
 answer({conflicts, Cause, #{node := Node} = Comparison}, _AwaitReplica) ->
     Conflicts = conflicts(own_names(), Comparison),
@@ -178,15 +183,20 @@ holders_on(Node, Relay, OwnNames) ->
             [{Own, Holder} || {Own, {ok, Holder}} <- lists:zip(OwnNames, Answers)]
     end.
 
+%% A native node never gives way, so it need not arrive at the same number.
 rank(Node, Relay) ->
-    Questions = [{remora_state, early_names, []}, {erlang, system_info, [start_time]},
-                 {erlang, time_offset, []}],
-    case ask(Node, Relay, Questions) of
-        [{ok, {since, _} = Since}, _, _] -> Since;
-        [_, {ok, Start}, {ok, Offset}] ->
+    case ask(Node, Relay, [{remora_state, early_names, []} | ?CLOCK]) of
+        [{ok, {since, _} = Since} | _] ->
+            Since;
+        [_, {ok, Start}, _, {ok, Offset}] ->
             {started, erlang:convert_time_unit(Start + Offset, native, millisecond)};
-        [_, _, {error, {nodedown, _}}] -> silent;
-        _ -> native
+        [_, _, _, {error, {nodedown, _}}] ->
+            silent;
+        [_, {ok, Start}, {ok, Now}, _] ->
+            Uptime = erlang:convert_time_unit(Now - Start, nanosecond, millisecond),
+            {started, os:system_time(millisecond) - Uptime};
+        _ ->
+            clockless
     end.
 
 %% A node may accept no connections, so one that is not connected is asked through a relay that is.
