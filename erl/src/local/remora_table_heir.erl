@@ -147,7 +147,7 @@ take_over() ->
 %% A VM that stops kills processes until none is left, so they must not replace each other then.
 -spec appoint_heir() -> pid() | none.
 appoint_heir() ->
-    case is_vm_stopping() orelse gen_server:start(?MODULE, {heir, self()}, []) of
+    case remora_state:is_vm_stopping() orelse gen_server:start(?MODULE, {heir, self()}, []) of
         true ->
             none;
         {ok, Heir} ->
@@ -200,10 +200,7 @@ is_over() -> ets:member(?MODULE, disowned) orelse has_application_stopped(start(
 has_application_stopped(#start{application = none}) ->
     false;
 has_application_stopped(#start{application = Master}) ->
-    not is_process_alive(Master) andalso not is_vm_stopping().
-
--spec is_vm_stopping() -> boolean().
-is_vm_stopping() -> element(1, init:get_status()) =:= stopping.
+    not is_process_alive(Master) andalso not remora_state:is_vm_stopping().
 
 %% ---- The end -----------------------------------------------------------------------------------
 

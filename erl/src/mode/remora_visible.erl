@@ -131,5 +131,5 @@ send_joins(Timeout) ->
 
 -spec await_joins(timeout()) -> ok.
 await_joins(Timeout) ->
-    _ = remora_write:ask(remora_door:hello(), Timeout),
+    _ = remora_write:await_replica(Timeout),
     ok.
