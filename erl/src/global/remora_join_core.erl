@@ -229,9 +229,11 @@ answer({conflicts, join, #{node := Node}}, silent, Now, State) ->
 answer({conflicts, Cause, #{node := Node} = Comparison}, Conflicts, Now, State) ->
     Verdicts = [{Conflict, verdict(Conflict, Comparison)} || Conflict <- Conflicts],
     {Next, Effects} = give_up(Verdicts, State),
-    case {Cause, lists:keymember(unknown, 2, Verdicts)} of
-        {join, false} -> end_comparison(Node, {compared, Now}, Next, Effects);
-        {join, true} -> end_comparison(Node, {silent, Now}, Next, Effects);
+    %% The members may still be passing a deletion on, which must not reach the holder that stays.
+    %% So only a later attempt, which finds nothing to give up, may join.
+    case {Cause, lists:all(fun({_, Verdict}) -> Verdict =:= keeps end, Verdicts)} of
+        {join, true} -> end_comparison(Node, {compared, Now}, Next, Effects);
+        {join, false} -> end_comparison(Node, {silent, Now}, Next, Effects);
         {{loss, _}, _} -> {Next, Effects}
     end.
 
