@@ -107,6 +107,7 @@ finding check_port(client_options const& o, std::string const& node) {
     if (o.port != 0) {
       auto host = co_await io::resolve(std::string(base::host_of(node)), system);
       at.addresses = std::move(host.addresses);
+      io::add_loopback_if_here(at.addresses);
       at.port = o.port;
     } else {
       at = co_await io::lookup(node, io::epmd_port_of(o.epmd_port), system);

@@ -10,6 +10,7 @@
 //   {entered, Scope, name | member, Key, Pid, Metadata, Stamp}    and more of native scopes: scopes.cpp has the shapes
 //   {left, Scope, name | member, Key, Pid, Reason}
 //   {companion, Node}  {companion_of, Node, Vm}                   a node that is up: it is a VM's companion
+//   {only_dials, Node}                                            a node that is up: other machines cannot dial it
 //   {creation, Node, Creation}                                    a node that is up, and no owner: which start of it
 //   and what membership.cpp and election.cpp say of members and leaders
 //   synced                                                        the end of what there was at the beginning

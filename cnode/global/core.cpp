@@ -87,6 +87,8 @@ void core::on(companion_of const& e) {
   joining_.open_deferred();
 }
 
+void core::on(only_dials const& e) { state_.nodes.note_only_dials(e.node); }
+
 void core::on(app_state const& e) {
   state_.app_hangs = e.hangs;
   mesh_.unsettled();

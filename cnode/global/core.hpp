@@ -70,6 +70,7 @@ private:
   void on(discovery_state const& e);
   void on(app_state const& e);
   void on(companion_of const& e);
+  void on(only_dials const& e);
   void on(claims_check const& e) { reconciler_.on(e); }
 
   void at_name_server(etf::view message);

@@ -184,6 +184,9 @@ struct companion_of { // A connected node says whose companion it is.
   etf::atom node;
   etf::atom vm;
 };
+struct only_dials { // A connected node says that other machines cannot connect to it.
+  etf::atom node;
+};
 struct app_state {
   bool hangs = false;
 };
@@ -196,6 +199,6 @@ struct tick {}; // the deadline has come
 
 using event = std::variant<node_up, node_down, connect_result, message, watched_ended, request,
                            resolve_request, resolved_there, callback_answer, part, tick, keep_apart,
-                           discovery_state, app_state, withdrawal, claims_check, companion_of>;
+                           discovery_state, app_state, withdrawal, claims_check, companion_of, only_dials>;
 
 } // namespace remora::global

@@ -59,8 +59,7 @@ joining::joining(state& s, locker& l, partitions& p) : s_(s), locker_(l), partit
 // ---- opening a session, and losing it
 
 void joining::node_up(etf::atom const& node) {
-  if (introducing_.erase(node) > 0 && s_.nodes.is_known(node))
-    s_.cast(role::name_server, node, *make(tup(am("in_sync"), s_.us, true)));
+  connected(node, true);
   if (s_.nodes.is_known(node) || sessions_.contains(node)) return;
   open(node);
 }
@@ -101,6 +100,12 @@ void joining::init_connect(etf::view message) {
     return s_.complain("an init_connect that is too large", *make(*node));
   // Not of a hidden connection: nothing would ever clear it (protocol.md 7.7).
   if (!s_.nodes.is_up(*node)) return;
+  if (s_.nodes.is_known(*node) && unconfirmed_.contains(*node)) {
+    auto unconfirmed = unconfirmed_.extract(*node);
+    partitions_.forget(*node);
+    unconfirmed_.insert(std::move(unconfirmed)); // It may not have heard of the introduction yet.
+    open(*node);
+  }
   auto const found = sessions_.find(*node);
   if (s_.nodes.is_known(*node)) begun_.insert(*node);
   if (found == sessions_.end() || found->second.quiet_until) {
@@ -188,6 +193,7 @@ void joining::forget(etf::atom const& node) {
   drop(node, false);
   early_.erase(node);
   begun_.erase(node);
+  unconfirmed_.erase(node);
   if (s_.nodes.is_known(node)) {
     if (forgotten_.size() >= s_.opts.limit.nodes_max) forgotten_.erase(forgotten_.begin());
     forgotten_.insert_or_assign(node, s_.now());
@@ -627,6 +633,7 @@ void joining::finish(etf::atom const& node) {
   s_.unsettle();
   // Known grows before the locker goes on: what it does next counts the new ones in.
   s_.nodes.in_sync(node);
+  unconfirmed_.erase(node);
   bool const has_returned = forgotten_.contains(node);
   add_known(added);
   drop(node, false, &last_words);
@@ -673,7 +680,8 @@ void joining::connected(etf::atom const& node, bool up) {
   // Forgotten meanwhile, because a third node lost it: it joins anew, and in_sync would end its session, not
   // ours.
   if (!s_.nodes.is_known(node)) return;
-  if (up) return s_.cast(role::name_server, node, *make(tup(am("in_sync"), s_.us, true)));
+  if (up && s_.opts.only_dials) return void(unconfirmed_[node] = s_.nodes.known().at(node));
+  if (up) return introduce(node);
   s_.log(notice::level::warning, fmt::format("global: failed to connect to {}", node.text()));
   s_.missed_a_node();
   partitions_.not_reached(node);
@@ -684,6 +692,10 @@ void joining::on_in_sync(etf::view message) {
   if (!node) return s_.complain("an in_sync of another shape", message);
   if (!s_.nodes.is_up(*node)) return;
   s_.unsettle();
+  if (auto const confirmed = unconfirmed_.extract(*node)) {
+    add_known({{*node, confirmed.mapped()}});
+    introduce(*node);
+  }
   s_.nodes.in_sync(*node);
   early_.erase(*node);
   drop(*node, false);

@@ -120,6 +120,9 @@ private:
   std::map<etf::atom, session> sessions_;
   std::map<etf::atom, etf::term> early_; // init_connects without a session, and the latest one while quiet
   std::set<etf::atom> introducing_;
+  // Of a node that only dials: those that it has reached after an introduction, with their versions. Each may have failed
+  // to dial this node before that, and forgotten it. It then begins a session, and otherwise it says in_sync.
+  std::map<etf::atom, int> unconfirmed_;
   // Former members. Rows of theirs that are still here have missed their writes, and must not spread.
   // A row that came after the time is on the other members too, so the join must pass it on.
   std::map<etf::atom, base::time_point> forgotten_;

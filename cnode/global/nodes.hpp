@@ -53,6 +53,7 @@ public:
   void disconnected(etf::atom const& n) {
     up_.erase(n);
     vm_of_.erase(n);
+    only_dials_.erase(n);
     if (apps_.erase(n) > 0) does_app_join_ = false;
   }
 
@@ -64,6 +65,10 @@ public:
     auto const found = vm_of_.find(n);
     return found == vm_of_.end() ? std::nullopt : std::optional(found->second);
   }
+  void note_only_dials(etf::atom const& n) {
+    if (is_up(n)) only_dials_.insert(n);
+  }
+  bool only_dials(etf::atom const& n) const { return only_dials_.contains(n); }
 
   void begin_to_join(etf::atom const& n, int version) {
     pending_[n] = version;
@@ -102,6 +107,7 @@ private:
   std::set<etf::atom> synced_;
   std::map<etf::atom, std::uint32_t> up_;
   std::map<etf::atom, etf::atom> vm_of_;
+  std::set<etf::atom> only_dials_;
   std::set<etf::atom> apps_;
   std::set<etf::atom> removing_;
 };

@@ -33,6 +33,7 @@ struct options {
   base::duration callback_time = std::chrono::milliseconds(1000);
   limits limit{};
   bool connect_all = true; // As OTP's kernel parameter; see state::may_join().
+  bool only_dials = false; // As the node's option; see partitions.hpp.
 };
 
 } // namespace remora::global

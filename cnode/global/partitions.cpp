@@ -44,7 +44,7 @@ std::optional<partitions::doubt> partitions::drop(etf::atom const& node) {
   gone_.put({s_.us, node}, true, s_.now());
   bool const expected = s_.nodes.take_expected_loss(node);
   forget(node);
-  if (expected || !on() || s_.nodes.has_had_app()) return std::nullopt;
+  if (expected || !on() || s_.nodes.has_had_app() || s_.opts.only_dials) return std::nullopt;
   return doubt{
       {s_.us, node}, s_.now(), make(tup(am("lost_connection"), s_.us, incarnation_, ++operation_, node))};
 }
@@ -72,7 +72,7 @@ void partitions::on_lost_connection(etf::view message) {
   if (!m || !operation || !(*m)[1].is_atom() || !(*m)[2].integer() || !(*m)[4].is_atom())
     return s_.complain("a lost_connection message of another shape", message);
   key const pair{etf::atom(*(*m)[1].atom_text()), etf::atom(*(*m)[4].atom_text())};
-  if (!on()) return;
+  if (!on() || (s_.opts.only_dials && pair.second == s_.us)) return;
   gone_.put({s_.speaker(), pair.second}, true, s_.now()); // who tells others of it has dropped it before
   if (s_.nodes.is_up(s_.speaker()) && !s_.potentially_known(s_.speaker())) return;
   auto const is_newcomer = [&](etf::atom const& node) {
@@ -129,7 +129,7 @@ void partitions::settle(doubt const& d, unaware& of) {
   // A node that has joined again can lose its next connection at once, and the partitions would then overlap.
   bool const is_current = d.was_joined && is_joined(removed) && !connected_after(removed, d.since);
   if (!is_current && has_lost(s_.us, lost) && s_.potentially_known(lost)) return; // it is back
-  if (stays_with_its_vm(d.pair)) return;
+  if (stays_with_its_vm(d.pair) || s_.nodes.only_dials(lost)) return;
   if (!is_redundant(d)) {
     auto const [found, first] = of.try_emplace(lost);
     if (first) found->second = who_has(lost);

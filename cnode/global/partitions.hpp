@@ -10,6 +10,9 @@
 // that. Nor is a companion dropped for a third node's report while its VM is a member: that node may be a visitor which only
 // the VM admits, and would report it again after each join. The companion redials what it has lost (mesh.hpp).
 //
+// The node beside a VM that does not listen only dials. Each node that is introduced to it therefore fails to connect, and
+// reports that just before it is dialled. Such a node makes no report, and none about it counts.
+//
 // A node that was paused loses all its connections at once, and its reports would make everybody drop healthy nodes. So a report
 // stays in the partition that it is about: it is neither accepted from a node that has not begun to join, nor passed to a
 // node that connected after it. Nor can a node that is still joining have a member dropped: the join connects the two again,

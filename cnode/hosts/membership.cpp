@@ -60,6 +60,7 @@ struct membership::shared : peer_host {
   void peer_came(std::string const& peer) override;
   void peer_went(std::string const& peer, std::string const& reason) override;
   void peer_said(std::string peer, std::string bytes) override;
+  void hear_other(etf::term const& message) override;
   void peer_has_none(std::string const& peer) override { handle(swim::peer_is_silent{peer}); }
   std::optional<base::time_point> next_deadline() const override {
     return now ? now->core.next_deadline() : std::nullopt;
@@ -81,6 +82,7 @@ struct membership::shared : peer_host {
   void renew();
   void disconnect(std::string const& expelled);
   void handle(swim::event const& e);
+  void receive(std::string_view datagram, swim::address const& from);
   void follow_vm(std::string const& peer, std::string const& reason);
   node::task<> probe_through_vm(node::self me, swim::probe_beam e);
   base::duration vm_answer_time() const {
@@ -204,7 +206,15 @@ void membership::shared::handle(swim::event const& e) {
 void membership::shared::perform(swim::send_packet const& e) {
   now->datagram.clear();
   now->envelope.seal(e.bytes, {.node = e.node, .epoch = e.epoch}, now->datagram);
-  outside.send(e.to, now->datagram);
+  if (at->port != 0 && e.to.port != 0) return outside.send(e.to, now->datagram);
+  send_other(e.node, make(tup(am("datagram"), now->datagram)));
+}
+
+// Members exchange their datagrams over their connection if one of them has no socket for datagrams.
+void membership::shared::hear_other(etf::term const& message) {
+  auto const pair = message->tuple<2>();
+  auto const bytes = pair && (*pair)[0].is_atom("datagram") ? (*pair)[1].binary() : std::nullopt;
+  if (bytes) receive(base::as_text(*bytes), {});
 }
 
 void membership::shared::perform(swim::send_peer const& e) { send_peer(e.node, e.bytes); }
@@ -422,17 +432,20 @@ bool membership::confirm_expulsion(std::string const& node) {
 }
 
 void membership::packet(std::string_view datagram, swim::address const& from) {
-  auto& a = *all_;
-  if (!a.now) return;
-  auto const opened = a.now->envelope.open(datagram, a.now->core.epoch());
+  all_->receive(datagram, from);
+}
+
+void membership::shared::receive(std::string_view datagram, swim::address const& from) {
+  if (!now) return;
+  auto const opened = now->envelope.open(datagram, now->core.epoch());
   if (opened)
-    return a.handle(swim::packet{.bytes = std::string(opened->plain), .from = from, .epoch = opened->epoch});
+    return handle(swim::packet{.bytes = std::string(opened->plain), .from = from, .epoch = opened->epoch});
   switch (opened.error()) {
   case swim::refused::unknown_key:
-  case swim::refused::not_authentic: return a.tell_other_key(from, opened.error());
+  case swim::refused::not_authentic: return tell_other_key(from, opened.error());
   case swim::refused::wrong_version:
-    return a.tell_other_version(from, static_cast<std::uint8_t>(datagram.front()));
-  case swim::refused::too_many_senders: return a.renew();
+    return tell_other_version(from, static_cast<std::uint8_t>(datagram.front()));
+  case swim::refused::too_many_senders: return renew();
   default: return; // counted
   }
 }

@@ -41,6 +41,7 @@ struct membership_outside {
   // answer at once after that. `then` runs later, or now.
   std::function<void(membership_settings const&, std::function<void()> then)> prepare;
   // Opens the socket; where others reach it, or a sentence. What it hears comes by packet().
+  // An address without a port says that this node has no socket.
   std::function<base::result<swim::address, std::string>(membership_settings const&)> open;
   std::function<void()> close;
   std::function<void(swim::address const& to, std::string_view datagram)> send;

@@ -41,7 +41,9 @@ struct names::shared : std::enable_shared_from_this<shared> {
     boost::unordered_flat_map<etf::pid, etf::reference> pids;
   };
 
-  shared(node::core& a_node, global::options some) : node(a_node), options(some) {}
+  shared(node::core& a_node, global::options some) : node(a_node), options(some) {
+    options.only_dials = node.options().only_dials;
+  }
 
   node::core& node;
   global::options options;
@@ -474,6 +476,7 @@ bool names::is_kept_apart(etf::atom const& node) const {
   return all_->core() != nullptr && all_->core()->is_kept_apart(node);
 }
 void names::set_dialler(mesh_dialler dialler) const { all_->dialler = std::move(dialler); }
+void names::note_only_dials(etf::atom const& node) const { all_->handle(global::only_dials{node}); }
 void names::note_companion(etf::atom const& node, etf::atom const& vm) const {
   all_->handle(global::companion_of{node, vm});
 }

@@ -107,6 +107,7 @@ public:
   void set_dialler(mesh_dialler dialler) const;
   void turn_off_connect_all() const;
   void note_companion(etf::atom const& node, etf::atom const& vm) const;
+  void note_only_dials(etf::atom const& node) const;
   void set_app_hangs(bool hangs) const;
   std::vector<global::missing_link> missing_links() const; // global/mesh.hpp
   // All that becomes of names, in the step in which it happens, before anybody is told of it. No pid: nobody

@@ -19,8 +19,11 @@ void peer_host::need_peers() {
 }
 
 void peer_host::send_peer(std::string const& node, std::string const& bytes) {
-  if (!running() || !this->node().connected(node)) return;
-  self().send(node::destination(name_, node), etf::make(etf::tup(etf::am(tag_), self().pid(), bytes)), false);
+  if (running()) send_other(node, etf::make(etf::tup(etf::am(tag_), self().pid(), bytes)));
+}
+
+void peer_host::send_other(std::string const& node, etf::term const& message) {
+  if (running() && this->node().connected(node)) self().send(node::destination(name_, node), message, false);
 }
 
 // One monitor for each peer, however often it is looked.

@@ -24,6 +24,7 @@ protected:
 
   std::vector<std::string> peers() const { return node().members(); }
   void send_peer(std::string const& node, std::string const& bytes); // dropped when it is not connected
+  void send_other(std::string const& node, etf::term const& message); // for hear_other() there
   // Is there such a process at that peer? If not, peer_has_none() hears it, a round trip later.
   void look_for(std::string const& node);
 

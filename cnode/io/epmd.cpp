@@ -4,6 +4,7 @@
 #include "io/clock.hpp"
 #include "io/resolve.hpp"
 #include "io/silence.hpp"
+#include "io/stream.hpp"
 
 #include <fmt/format.h>
 
@@ -128,6 +129,7 @@ asio::awaitable<lookup_result> lookup(std::string node, std::uint16_t epmd_port,
     out.port = (*entry)->port;
     out.kind = dist::read_kind((*entry)->extra);
     out.is_remora = out.kind || (*entry)->extra == dist::kindless_mark;
+    if (out.is_remora && is_here(epmd.socket)) add_loopback_if_here(out.addresses);
   }
   co_return out;
 }

@@ -71,6 +71,12 @@ bool is_of_this_machine(asio::ip::address const& a) {
   return !ec;
 }
 
+void add_loopback_if_here(std::vector<asio::ip::address>& addresses) {
+  asio::ip::address const loopback = asio::ip::address_v4::loopback();
+  if (std::ranges::count(addresses, loopback) == 0 && std::ranges::any_of(addresses, is_of_this_machine))
+    addresses.push_back(loopback);
+}
+
 namespace {
 
 constexpr auto attempt_delay = std::chrono::milliseconds(250); // RFC 8305, section 5

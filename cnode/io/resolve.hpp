@@ -21,6 +21,8 @@ asio::awaitable<resolved> resolve(std::string host, dns_options dns);
 asio::awaitable<dns_answer> look_up_briefly(std::string host, dns_options dns);
 std::vector<asio::ip::address> this_machine(); // its loopback addresses
 bool is_of_this_machine(asio::ip::address const& a);
+// The node beside a VM that does not listen accepts only on loopback, whatever host its name has.
+void add_loopback_if_here(std::vector<asio::ip::address>& addresses);
 
 // Connects to the first address that answers: as RFC 8305 has it, both families take turns, and each address has a
 // quarter of a second before the next one is tried beside it. `error` says what each of them said.

@@ -41,7 +41,7 @@ constexpr auto vm_stops_within = std::chrono::seconds(3);
 constexpr auto leave_time =
     std::chrono::seconds(2); // after that the program ends with connections still open
 
-node::core_options core_options_of(runtime_options const& o) {
+node::core_options core_options_of(runtime_options const& o, bool only_dials) {
   node::core_options out{.name = o.name,
                          .hidden = o.hidden,
                          .over_tls = o.tls.has_value(),
@@ -50,7 +50,8 @@ node::core_options core_options_of(runtime_options const& o) {
                          .seed = io::entropy(),
                          .setup_time = o.net_setup_time,
                          .limits = o.limits,
-                         .dist_auto_connect = o.dist_auto_connect};
+                         .dist_auto_connect = o.dist_auto_connect,
+                         .only_dials = only_dials};
   out.limits.connection.tick_time = std::chrono::seconds(o.net_tick_time);
   // Of the descriptors most are for peers and for what we dial.
   rlimit files{};
@@ -72,6 +73,12 @@ io::driver_options driver_options_of(runtime_options const& o) {
 runtime_options with_epmd_port(runtime_options o) {
   o.epmd_port = io::epmd_port_of(o.epmd_port);
   return o;
+}
+
+// It is no flag, because a native service that was built with an earlier release refuses unknown flags.
+std::string find_dialling_vm() {
+  char const* const name = std::getenv("REMORA_DIALLING_VM");
+  return name != nullptr ? name : "";
 }
 
 // Fills in the cookie where none was given; why there is none to be had.
@@ -117,10 +124,11 @@ void block_sigpipe() {
 
 runtime::parts::parts(runtime_options o, io::asio::io_context* shared)
     : options(with_epmd_port(std::move(o))), cookie_problem(find_missing_cookie(options)),
+      dialling_vm(find_dialling_vm()),
       own_context(shared == nullptr ? std::make_unique<io::asio::io_context>(1) : nullptr),
-      context(shared == nullptr ? *own_context : *shared), core(core_options_of(options)), tls(made_tls()),
-      driver(context, core, dialling_options(), [this](node::effect const& e) { hear(e); }), signals(context),
-      leave_timer(context), lifeline(context) {}
+      context(shared == nullptr ? *own_context : *shared), core(core_options_of(options, is_closed())),
+      tls(made_tls()), driver(context, core, dialling_options(), [this](node::effect const& e) { hear(e); }),
+      signals(context), leave_timer(context), lifeline(context) {}
 
 std::unique_ptr<io::tls> runtime::parts::made_tls() {
   if (!options.tls) return nullptr;
@@ -135,6 +143,7 @@ io::driver_options runtime::parts::dialling_options() {
   boost::system::error_code not_an_address;
   if (auto const source = io::asio::ip::make_address(options.dial_from, not_an_address); !not_an_address)
     out.source = source;
+  out.accepts_other_machines = !is_closed();
   out.greetings_max = core.options().limits.handshakes_max;
   out.may_dial = [this](std::uint16_t at) {
     if (options.listener_users.empty()) return !lookups || lookups->may_dial(at);
@@ -167,6 +176,10 @@ void runtime::parts::hear(node::effect const& e) {
   auto line = io::to_event(e);
   if (is_told_by_discovery(e) || repeats_itself(e)) line.level = io::level::debug;
   tell(line);
+  if (auto const* const up = std::get_if<node::peer_up>(&e); up != nullptr && up->node == dialling_vm)
+    listen_for_vm(true);
+  if (auto const* const down = std::get_if<node::peer_down>(&e); down != nullptr && down->node == dialling_vm)
+    listen_for_vm(false);
   if (!std::holds_alternative<node::vital_ended>(e)) return;
   result = {.status = run_status::failed, .detail = node::describe(e)};
   leave();
@@ -452,6 +465,25 @@ bool runtime::parts::listen() {
                       options.port_min, std::max(options.port_min, options.port_max), port),
           {}});
   return true;
+}
+
+// A node whose VM does not listen opens no port for other machines either, unless it is given an address.
+bool runtime::parts::is_closed() const {
+  boost::system::error_code ec;
+  return !dialling_vm.empty() && options.listen.empty() && !listen_address(ec).is_loopback();
+}
+
+// OTP dials only the host in a node's name, so a closed node can confine its listener to loopback only while its
+// VM is connected. Until then, the driver turns other machines away.
+void runtime::parts::listen_for_vm(bool is_connected) {
+  if (leaving || !acceptor || !is_closed()) return;
+  boost::system::error_code ec;
+  auto const address = is_connected ? io::asio::ip::address_v4::loopback() : listen_address(ec);
+  driver.stop();
+  ec = listen_at(*acceptor, {address, port});
+  if (!ec) return driver.serve(std::move(*acceptor));
+  auto const text = fmt::format("cannot listen on {} port {}: {}", address.to_string(), port, ec.message());
+  tell({io::level::error, "listen", text, {}});
 }
 
 otp::about runtime::parts::program() const {

@@ -75,6 +75,8 @@ struct runtime::parts {
   io::asio::ip::address listen_address(boost::system::error_code& ec) const;
   std::vector<std::uint16_t> ports_to_try() const;
   bool listen();
+  bool is_closed() const;
+  void listen_for_vm(bool is_connected);
   void start_registration();
   void on_registration(io::registration::news news, std::uint32_t creation, std::string const& detail);
   void begin(std::uint32_t creation);
@@ -98,6 +100,7 @@ struct runtime::parts {
   using keys_found = base::result<std::vector<std::string>, std::string>;
   io::asio::awaitable<keys_found> load_keys(std::string path);
   io::asio::awaitable<void> prepare_membership(hosts::membership_settings s);
+  base::result<swim::address, std::string> open_membership(hosts::membership_settings const& s);
   base::result<swim::address, std::string> open_datagrams(hosts::membership_settings const& s);
   void look_up_own_address_again();
   io::asio::awaitable<void> await_own_address();
@@ -144,6 +147,7 @@ struct runtime::parts {
 
   runtime_options options;
   std::string cookie_problem;
+  std::string dialling_vm; // The VM that has started this node, if that VM does not listen.
   std::unique_ptr<io::asio::io_context> own_context; // none: the caller shares one
   io::asio::io_context& context;
   io::dns_turns turns;

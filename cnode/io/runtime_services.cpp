@@ -72,7 +72,7 @@ void runtime::parts::serve_membership() {
                                             enter(then);
                                           });
                      },
-                 .open = [this](hosts::membership_settings const& s) { return open_datagrams(s); },
+                 .open = [this](hosts::membership_settings const& s) { return open_membership(s); },
                  .close =
                      [this] {
                        if (auto const socket = std::exchange(datagrams, nullptr)) socket->close();
@@ -101,6 +101,7 @@ io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_s
     auto found = co_await load_keys(s.key_file);
     keys.emplace(s.key_file, std::move(found));
   }
+  if (is_closed()) co_return;
   boost::system::error_code ec;
   auto const own = io::own_address(s.address, listen_address(ec), host());
   if (!own || *own) co_return;
@@ -139,6 +140,18 @@ io::asio::awaitable<void> runtime::parts::await_own_address() {
   awaits_own_address = false;
 }
 
+base::result<swim::address, std::string>
+runtime::parts::open_membership(hosts::membership_settings const& s) {
+  auto opened = is_closed() ? swim::address{} : open_datagrams(s);
+  if (!opened) return opened;
+  keys_path = s.key_file;
+  if (!s.key_file.empty())
+    keys_watch.emplace(context.get_executor(), files, s.key_file, [this, path = s.key_file] {
+      io::asio::co_spawn(context, read_keys(path), io::rethrow);
+    });
+  return opened;
+}
+
 base::result<swim::address, std::string> runtime::parts::open_datagrams(hosts::membership_settings const& s) {
   using opening = base::result<swim::address, std::string>;
   boost::system::error_code ec;
@@ -164,11 +177,6 @@ base::result<swim::address, std::string> runtime::parts::open_datagrams(hosts::m
       if (!opened) opened = open(other);
   if (!opened) return opening(boost::system::in_place_error, opened.error());
   datagrams = std::move(*opened);
-  keys_path = s.key_file;
-  if (!s.key_file.empty())
-    keys_watch.emplace(context.get_executor(), files, s.key_file, [this, path = s.key_file] {
-      io::asio::co_spawn(context, read_keys(path), io::rethrow);
-    });
   return opening(boost::system::in_place_value, io::to_swim(own, datagrams->port()));
 }
 

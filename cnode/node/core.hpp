@@ -48,6 +48,7 @@ struct core_options {
   base::duration setup_time = std::chrono::seconds(7);
   node_limits limits;
   auto_connect dist_auto_connect = auto_connect::always;
+  bool only_dials = false; // Other machines cannot connect to this node.
 };
 
 // What the metrics show; all since the start.

@@ -19,6 +19,7 @@ namespace remora::node {
 
 namespace {
 constexpr char const* no_descriptors = "no_descriptors";
+constexpr auto lost_race_pause = std::chrono::milliseconds(50);
 
 std::string base36(std::uint64_t value) {
   static constexpr std::string_view digits = "0123456789abcdefghijklmnopqrstuvwxyz";
@@ -371,8 +372,11 @@ void core::awaited_in_vain(peer& p) {
 void core::on_lost_race(connection_id id) {
   auto& c = *find_connection(id);
   if (c.by_port) return on_closed(id, "it is dialling this node", {}, false);
-  if (auto* const p = find_peer(c.peer.text()); p != nullptr && p->connection == id)
-    await(*p, options_.setup_time);
+  if (auto* const p = find_peer(c.peer.text()); p != nullptr && p->connection == id) {
+    // The peer's attempt cannot reach a node that only dials, so that node tries again.
+    await(*p, options_.only_dials ? lost_race_pause : options_.setup_time);
+    p->parked = options_.only_dials;
+  }
   drop_connection(id, false);
 }
 

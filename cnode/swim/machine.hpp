@@ -249,6 +249,7 @@ private:
   // spreading.cpp
   message head(message_kind kind, std::uint32_t sequence = 0) const;
   place place_of(id n) const;
+  bool has_route(place const& to) const;
   void send(place const& to, message const& m, id about = none);
   void send_bare(place const& to, message const& m, id about);
   void send_bytes(place const& to, std::string bytes);

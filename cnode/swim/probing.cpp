@@ -47,7 +47,7 @@ void core::machine::begin_probe() {
   probe_->direct_until = now_ + multiplied(probe_timeout(), 1 + ill_);
   network_.probe_sent(probe_->sequence, target, now_);
   ping(target, probe_->sequence);
-  if (facts_of(entries_[target]).at.port == 0) ask_helpers(); // no datagram reaches it
+  if (!has_route(place_of(target))) ask_helpers(); // no datagram reaches it
 }
 
 // The buddy system (Lifeguard, section IV.C): a node that is suspected hears it with the ping, first of all. The dead
@@ -63,13 +63,13 @@ void core::machine::ping(id n, std::uint32_t sequence) {
 void core::machine::ask_helpers() {
   auto& p = *probe_;
   p.direct = false;
-  ++metrics_.probes_failed;
   auto const* const e = entry_of(p.target);
   if (e == nullptr || e->beam) return;
+  if (has_route(place_of(p.target))) ++metrics_.probes_failed;
   auto const at = facts_of(*e).at;
   auto const others = live_remora();
   for (std::size_t tries = 0; tries < 8 * std::size_t{o_.indirect_probes} && p.helpers < o_.indirect_probes &&
-                              p.helpers + 2 < others && at.port != 0;
+                              p.helpers + 2 < others;
        ++tries) {
     auto const n = random_live();
     auto const end = p.asked.begin() + p.helpers;
@@ -135,7 +135,7 @@ void core::machine::revive() {
       gone_.pop_back();
       continue;
     }
-    if (e.at != status::dead || e.beam || facts_of(e).at.port == 0) return;
+    if (e.at != status::dead || e.beam || !has_route(place_of(n))) return;
     if (now_ - e.since > lately && now_ >= reviving_until_ && random_.below(10) != 0) return;
     return ping(n, 0);
   }
@@ -197,7 +197,7 @@ void core::machine::got_ping(message const& m, address const& from) {
 
 void core::machine::got_ping_req(message const& m, address const& from) {
   if (m.target == self_.node) return;
-  if (relays_.size() >= l_.relays_max || m.at.port == 0) return;
+  if (relays_.size() >= l_.relays_max || !has_route({m.at, m.target, 0})) return;
   // Lifeguard: the nack is sent when 80 % of the timeout have passed, so that it is there before the end.
   relays_.push_back({.sequence = ++last_sequence_,
                      .theirs = m.sequence,

@@ -49,8 +49,13 @@ core::machine::place core::machine::place_of(id n) const {
   return {f.at, names_.name(n), f.epoch};
 }
 
+// A packet for a member without an address travels over the connection to it.
+bool core::machine::has_route(place const& to) const {
+  return to.at.port != 0 || peers_.contains(names_.find(to.node));
+}
+
 void core::machine::send(place const& to, message const& m, id about) {
-  if (to.at.port == 0) return;
+  if (!has_route(to)) return;
   std::string bytes;
   write(bytes, m);
   ride(bytes, about);
@@ -59,7 +64,7 @@ void core::machine::send(place const& to, message const& m, id about) {
 
 // Nothing rides on it but what it is about.
 void core::machine::send_bare(place const& to, message const& m, id about) {
-  if (to.at.port == 0) return;
+  if (!has_route(to)) return;
   std::string bytes;
   write(bytes, m);
   write_update(bytes, about);

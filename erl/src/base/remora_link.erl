@@ -3,6 +3,7 @@
 -module(remora_link).
 
 -export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, down_reason/1]).
+-export([listens/0]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ANY_IPV4, {0, 0, 0, 0}).
@@ -133,15 +134,23 @@ listen_address() ->
     end.
 
 listener() ->
-    try sys:get_state(net_kernel, ?ASK_MS) of
-        State ->
-            Listeners = lists:append([Element || Element <- tuple_to_list(State), is_list(Element)]),
-            case [At || {listen, _, _, {net_address, {_, _} = At, _, By, _}, _} <- Listeners,
-                        By =:= tcp orelse By =:= tls] of
-                [{Address, Port} | _] -> {ok, Address, Port};
-                [] -> error
-            end
-    catch exit:_ -> error
+    case [At || {listen, _, _, {net_address, {_, _} = At, _, By, _}, _} <- listeners(?ASK_MS),
+                By =:= tcp orelse By =:= tls] of
+        [{Address, Port} | _] -> {ok, Address, Port};
+        [] -> error
+    end.
+
+%% @doc The flag `-dist_listen false' does not tell this, because net_kernel:start/2 has an option
+%% of that name, and a dynamic node name implies it.
+-spec listens() -> boolean().
+listens() -> not lists:keymember(undefined, 2, listeners(infinity)).
+
+-spec listeners(timeout()) -> [tuple()].
+listeners(Timeout) ->
+    try sys:get_state(net_kernel, Timeout) of
+        State -> [Listener || List <- tuple_to_list(State), is_list(List),
+                              {listen, _, _, _, _} = Listener <- List]
+    catch exit:_ -> []
     end.
 
 %% @doc Ends a connection so that no third node takes it for a broken one: with prevent_overlapping_partitions

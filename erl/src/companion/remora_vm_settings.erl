@@ -60,7 +60,7 @@ warn() ->
     dials_one_port() andalso remora_log:own(warning, "with -erl_epmd_port " ?ONE_PORT, []),
     Apart = [connect_all || not connects_all()]
         ++ [hidden || init:get_argument(hidden) =/= error]
-        ++ [dist_listen || init:get_argument(dist_listen) =:= {ok, [["false"]]}]
+        ++ [dist_listen || not remora_link:listens()]
         ++ [global_groups || kernel(global_groups, []) =/= []],
     [remora_log:own(warning, "with the setting ~s, OTP does not introduce this VM's companion to the others; names, scopes and "
                              "membership are shared only among companions that discovery lists, and global names only among visible "
@@ -79,7 +79,8 @@ arguments(Args) ->
         ++ [{"--net-setuptime", Ms / 1_000} || Ms <- [net_kernel:connecttime()], Ms =/= 7_000]
         ++ [{"--prevent-overlapping-partitions", false} || kernel(prevent_overlapping_partitions, true) =:= false]
         ++ [{"--listen", Address} || Address <- addresses([{ip, kernel(inet_dist_use_interface, none)}
-                                                           | kernel(inet_dist_listen_options, [])])]
+                                                           | kernel(inet_dist_listen_options, [])]),
+                                     remora_link:listens()]
         ++ [{"--dial-from", Address} || Address <- addresses(kernel(inet_dist_connect_options, []))],
     Ports = case net_kernel:epmd_module() =:= remora_no_epmd andalso fixed_port() =/= 0 of
                 true -> [{"--port", fixed_port()}, {"--companion-port", fixed_port() + 1}, {"--no-epmd", none}];
@@ -89,10 +90,11 @@ arguments(Args) ->
 
 %% @doc The environment has the lowest priority, so the companion's own options and file still win. erl turns ERL_EPMD_PORT into one
 %% more flag at its start; a value that is not among them was set later, for the companion.
--spec environment() -> [{string(), string()}].
+-spec environment() -> [{string(), string() | false}].
 environment() ->
-    [{"ERL_EPMD_PORT", Port} || {ok, [[Port | _] | _] = All} <- [init:get_argument(epmd_port)],
-                                lists:member(os:getenv("ERL_EPMD_PORT", Port), lists:append(All))].
+    [{"REMORA_DIALLING_VM", not remora_link:listens() andalso atom_to_list(node())}
+     | [{"ERL_EPMD_PORT", Port} || {ok, [[Port | _] | _] = All} <- [init:get_argument(epmd_port)],
+                                   lists:member(os:getenv("ERL_EPMD_PORT", Port), lists:append(All))]].
 
 port_range() ->
     case {kernel(inet_dist_listen_min, 0), kernel(inet_dist_listen_max, 0)} of

@@ -62,7 +62,9 @@ filter_report({report, Author, Lost, Report}, View, Newcomers) ->
     IsOwnCompanion = Lost =:= companion(),
     _ = [{remora_store, node()} ! {unheard, Author} || IsOwnCompanion],
     IsStale = is_stale(Author, Lost, View, Newcomers),
-    case IsOwnCompanion orelse IsStale orelse is_spared(Lost, Author, View) of
+    %% Every node that is introduced to one that only dials reports it, and is then dialled by it.
+    IsSpared = remora_node_rows:only_dials(Lost) orelse is_spared(Lost, Author, View),
+    case IsOwnCompanion orelse IsStale orelse IsSpared of
         true -> remora_global:ignore(Report);
         false -> ok
     end;

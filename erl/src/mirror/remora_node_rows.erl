@@ -9,6 +9,7 @@
 %%% {{creation, Node}, Creation}               which start of it is up
 %%% {{companion, Node}}                        it is up, and is some VM's companion
 %%% {{companion_of, Node}, Vm}                 whose it is
+%%% {{only_dials, Node}}                       other machines cannot connect to it
 %%% {visible_companions, [{Node, Vm}]}         those of them that are up and visible
 %%% '''
 %%% @private
@@ -16,7 +17,7 @@
 
 -export([change/2, difference/2, vm_change/1, companion_lost/0]).
 -export([visible/0, type/1, is_heard/1, is_only_peer_of_vm/1]).
--export([vm_of/1, companions_of/1, without_visible_companion/0]).
+-export([vm_of/1, companions_of/1, without_visible_companion/0, only_dials/1]).
 
 -define(LIVE, {remora_members, remora_services, remora_nodes}).
 
@@ -44,8 +45,8 @@ change({restarted, Node}, Tables) ->
 change({peer, Node}, {_, Services, _}) ->
     true = ets:insert(Services, {{peer, Node}}),
     [];
-change({companion, Node}, Tables) ->
-    describe(Node, {{companion, Node}}, Tables);
+change({Key, Node}, Tables) when Key =:= companion; Key =:= only_dials ->
+    describe(Node, {{Key, Node}}, Tables);
 change({Key, Node, Value}, Tables) when Key =:= creation; Key =:= companion_of ->
     describe(Node, {{Key, Node}, Value}, Tables);
 change(_Other, _Tables) ->
@@ -64,7 +65,8 @@ difference({_, Services, New}, {_, OldServices, Old}) ->
                 false -> {up, Node, Type}
             end || {Node, Type} = Row <- ets:tab2list(New)]
         ++ Creations
-        ++ [{companion, Node} || [Node] <- ets:match(Services, {{companion, '$1'}})]
+        ++ [{Key, Node} || Key <- [companion, only_dials],
+                           [Node] <- ets:match(Services, {{Key, '$1'}})]
         ++ [{companion_of, Node, Vm} || [Node, Vm] <- ets:match(Services, {{companion_of, '$1'}, '$2'})].
 
 %% @doc Carries out a change of this VM's visible connections, and returns its news.
@@ -109,6 +111,9 @@ is_only_peer_of_vm(Node) -> not ets:member(remora_services, {peer, Node}) andals
 -spec vm_of(node()) -> [node()].
 vm_of(Node) -> [Vm || {_, Vm} <- ets:lookup(remora_services, {companion_of, Node})].
 
+-spec only_dials(node()) -> boolean().
+only_dials(Node) -> ets:member(remora_services, {only_dials, Node}).
+
 -spec companions_of(Vm :: node()) -> [node()].
 companions_of(Vm) ->
     ets:select(remora_services, [{{{companion_of, '$1'}, '$2'}, [{'=:=', '$2', {const, Vm}}], ['$1']}]).
@@ -151,7 +156,7 @@ down(Node, Reason, {Members, Services, Nodes} = Tables) ->
     %% The companion has yet to report that it has lost a peer, which needs the name of its VM.
     Keys = case ets:member(Services, {peer, Node}) of
                true -> [creation];
-               false -> [creation, companion, companion_of]
+               false -> [creation, companion, companion_of, only_dials]
            end,
     lists:foreach(fun(Key) -> ets:delete(Services, {Key, Node}) end, Keys),
     ok = list_if_visible_companion(Node, Tables),
