@@ -31,7 +31,7 @@ def start_control_plane():
 
 
 class Namespace:
-    """A namespace whose default service account has the named rules. Its pod N has the address 10.99.NUMBER.N."""
+    """A namespace whose default service account has the named rules. Its pod N has the address 10.99.16.N."""
 
     def __init__(self, number, *rules, labels=None):
         self.number, self.name = number, f'ns{number}'
@@ -188,6 +188,14 @@ def manifests_are_restricted():
         assert (status, warnings) == (201, ''), warnings or body
 
 
+def lease_manifest_admits_nobody():
+    ns = Namespace(16)
+    allow_leases(ns)
+    policy = must('GET', ns.path('NetworkPolicy', 'app-distribution'))['spec']
+    labels = must('GET', ns.path('Deployment', 'app'))['spec']['template']['metadata']['labels']
+    assert policy == {'podSelector': {'matchLabels': labels}, 'policyTypes': ['Ingress']}, policy
+
+
 def shipped_role_suffices():
     ns = Namespace(12)
     for document in (MANIFESTS / 'app.yaml').read_text().split('\n---\n'):
@@ -281,6 +289,7 @@ report({
     'a role without rules is an error that names the rule': role_without_rules,
     'the manifests pass PodSecurity restricted': manifests_are_restricted,
     'the role of the manifests suffices': shipped_role_suffices,
+    'the manifest of the Lease admits nobody': lease_manifest_admits_nobody,
     'a Lease without a role is an error that names the rule': lease_without_role,
     'a Lease is passed on, and tokens grow after it is deleted or restored': lease_is_passed_on,
 })

@@ -90,10 +90,10 @@ starts_the_shipment() ( # FILE
   timeout 600 sh -ec "$(sed -n 's/\$\$/$/g; /export HOME/,/entrypoint.sh run/p' "/src/cnode/package/$1")" >"$dir/app" 2>&1 </dev/null &
   app=$!
   trap 'kill $app; wait $app; wait_for is_gone; cat "$dir/app"' EXIT
-  # An example without a secret has the VM write a random cookie, which its own commands read from there.
+  # An example without a secret writes a random cookie, which its own commands read from there.
   grep -q REMORA_COOKIE "/src/cnode/package/$1" || { unset REMORA_COOKIE; export HOME=/tmp; }
   wait_for grep -q "hello from app@" "$dir/app" && wait_for /app/remora/priv/remora probe &&
-    ! grep -as 'not-for-p[s]' /proc/[0-9]*/cmdline
+    grep -Eqx 'not-for-ps|[0-9a-f]{40}' /tmp/.erlang.cookie && ! grep -as 'not-for-p[s]' /proc/[0-9]*/cmdline
 )
 is_gone() { ! epmd -names | grep -q '^name app'; }
 

@@ -60,7 +60,8 @@ spec:
           command: [sh, -ec]
           args:
             - |
-              export HOME=/tmp # The VM writes a random cookie there.
+              export HOME=/tmp # The VM reads its cookie there. One that OTP makes up can be guessed.
+              (umask 077 && od -An -N20 -tx1 /dev/urandom | tr -d ' \n' >~/.erlang.cookie)
               ERL_FLAGS="-name app@$POD_IP" exec /app/entrypoint.sh run
           env:
             - name: POD_IP
@@ -90,3 +91,15 @@ spec:
               drop: [ALL]
             seccompProfile:
               type: RuntimeDefault
+---
+# No other pod needs the ports of epmd, the VM or the companion. This lets nobody in, at any port: add a rule for those of your
+# application, and one for the metrics. The policy of app.yaml has the same name, and replaces this one.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: app-distribution
+spec:
+  podSelector:
+    matchLabels:
+      app: app
+  policyTypes: [Ingress]
