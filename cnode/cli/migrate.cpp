@@ -41,8 +41,9 @@ std::string report_step(std::string const& line) {
 }
 
 std::string apply_unless(std::string const& condition, std::string_view file, std::string const& name) {
-  return fmt::format("\nIF NOT {} THEN\nEXECUTE $file$\n{}$file$;\n{}\nEND IF;\n", condition, file,
-                     report_step("applied " + name));
+  return fmt::format("\nIF NOT {} THEN\nfile := $file$\n{}$file$;\nEXECUTE file;\napplied := applied || "
+                     "file;\n{}\nEND IF;\n",
+                     condition, file, report_step("applied " + name));
 }
 
 std::string lease_steps(std::string const& name) {
@@ -73,14 +74,71 @@ std::string durable_steps() {
   return out;
 }
 
+constexpr std::string_view prologue = R"(DECLARE
+  file text;
+  applied text := '';
+  old_tables oid[];
+  old_routines oid[];
+  everybody text;
+  created record;
+  grantee record;
+BEGIN
+PERFORM pg_advisory_xact_lock(hashtextextended('remora migrate', 0));
+old_tables := ARRAY(SELECT oid FROM pg_class WHERE relname ~ '^remora_');
+old_routines := ARRAY(SELECT oid FROM pg_proc WHERE proname ~ '^remora_');
+)";
+
+// The files never change, so this sets the rights of what they have created. An object must be both new and named in them,
+// because another session can create one meanwhile. A function that they replace keeps its oid, and so its rights.
+constexpr std::string_view rights_step = R"(
+-- Default privileges can publish new objects. Supabase's web API runs as anon and authenticated.
+everybody := array_to_string('PUBLIC'::text || ARRAY(
+  SELECT rolname::text FROM pg_roles WHERE rolname IN ('anon', 'authenticated') AND rolname <> current_user), ', ');
+
+FOR created IN
+  WITH tables AS (
+    SELECT oid FROM pg_class WHERE relname ~ '^remora_' AND oid <> ALL (old_tables) AND relkind = 'r'
+      AND relname = ANY (regexp_split_to_array(applied, '[^a-z0-9_]+')::name[]))
+  SELECT oid::regclass AS name FROM tables
+  UNION
+  SELECT objid FROM tables JOIN pg_depend ON refobjid = tables.oid JOIN pg_class ON pg_class.oid = objid
+  WHERE classid = 'pg_class'::regclass AND refclassid = classid AND relkind = 'S'
+LOOP
+  EXECUTE format('REVOKE ALL ON %s FROM %s', created.name, everybody);
+END LOOP;
+
+FOR created IN
+  SELECT oid::regprocedure AS name, proname ~ '^remora_durable_' AS is_durable
+  FROM pg_proc WHERE proname ~ '^remora_' AND oid <> ALL (old_routines)
+    AND proname = ANY (regexp_split_to_array(applied, '[^a-z0-9_]+')::name[])
+LOOP
+  EXECUTE format('REVOKE ALL ON ROUTINE %s FROM %s', created.name, everybody);
+  CONTINUE WHEN NOT created.is_durable;
+
+  -- These routines run with their caller's rights, and each role that uses the entities needs them.
+  -- A login that the table does not list may write it through PUBLIC or pg_write_all_data.
+  FOR grantee IN
+    SELECT role.oid, rolname, is_listed FROM pg_roles AS role, pg_class AS entities,
+      LATERAL (SELECT role.oid = relowner
+                   OR role.oid IN (SELECT acl.grantee FROM aclexplode(relacl) AS acl)) AS acl (is_listed)
+    WHERE entities.oid = to_regclass('remora_durable_entities')
+      AND rolname NOT IN ('anon', 'authenticated')
+      AND (is_listed OR rolcanlogin AND has_table_privilege(role.oid, entities.oid, 'UPDATE'))
+    ORDER BY is_listed DESC
+  LOOP
+    IF grantee.is_listed OR NOT has_function_privilege(grantee.oid, created.name, 'EXECUTE') THEN
+      EXECUTE format('GRANT EXECUTE ON ROUTINE %s TO %I', created.name, grantee.rolname);
+    END IF;
+  END LOOP;
+END LOOP;
+)";
+
 // It is one statement, so it is atomic in any tool, and needs no session behind a pooler.
 std::string migration_script(migrate_options const& wanted) {
   return fmt::format("-- Made by `remora migrate --print`. It applies only what the database lacks.\n"
-                     "DO $migration$ BEGIN\n"
-                     "PERFORM pg_advisory_xact_lock(hashtextextended('remora migrate', 0));\n"
-                     "{}{}END $migration$;\n",
-                     wanted.lease.empty() ? "" : lease_steps(wanted.lease),
-                     wanted.durable ? durable_steps() : "");
+                     "DO $migration$ {}{}{}{}END $migration$;\n",
+                     prologue, wanted.lease.empty() ? "" : lease_steps(wanted.lease),
+                     wanted.durable ? durable_steps() : "", rights_step);
 }
 
 // Only at this isolation level does the second of two runs see what the first has done. Its first row has the steps, and

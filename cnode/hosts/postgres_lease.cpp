@@ -19,8 +19,7 @@ namespace remora::hosts::postgres_lease {
 namespace {
 
 constexpr std::size_t driver_message_max = 600;
-constexpr std::string_view apply_schema =
-    "run `remora migrate --lease NAME`, or apply priv/lease/1.sql of the remora package";
+constexpr std::string_view apply_schema = "run `remora migrate --lease NAME`";
 constexpr std::string_view grant_rights =
     "the database role needs SELECT, INSERT and UPDATE on remora_leases";
 

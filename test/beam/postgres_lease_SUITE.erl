@@ -53,7 +53,7 @@ errors_name_the_cause(Config) ->
     _ = sql(Db, "REVOKE UPDATE ON remora_leases FROM app"),
     Fails(Query, "needs SELECT, INSERT and UPDATE"),
     _ = sql(Db, [?GRANT, "; ALTER TABLE remora_leases RENAME TO other"]),
-    Fails(Query, "apply priv/lease/1.sql"),
+    Fails(Query, "run `remora migrate --lease NAME`"),
     _ = sql(Db, "ALTER TABLE other RENAME TO remora_leases"),
     ok = file:write_file(Dir ++ "/data/standby.signal", ""),
     postgres_server:restart(Db),

@@ -24,6 +24,7 @@ cases() ->
      spares_leave_room, a_silent_spare_closes_alone, dead_spares_fail_no_statement,
      slow_spares_fail_no_statement, a_login_stalls_no_statement, logins_have_one_limit, connect_timeouts,
      slow_links_work, connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
+     new_objects_are_private, an_upgrade_keeps_rights, the_manuals_grants_suffice,
      a_schema_of_their_own, the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
      commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
 
@@ -385,6 +386,99 @@ only_a_new_lease_is_released(Config) ->
     ?assertNot(Seeds("shop")),
     sql(Db, ["SET ROLE app; DROP TABLE remora_leases;", shipped("priv/lease/1.sql")]),
     ?assertNot(Seeds("unknown")).
+
+%% As on Supabase, the owner is no superuser, and its new objects are granted to the web's roles.
+new_objects_are_private(Config) ->
+    Db = db(Config),
+    Flags = ["--lease", "shop", "--durable"],
+    {0, Script} = migrate(Db, ["--print" | Flags]),
+    [with_roles(Config, ["anon", "authenticated", "worker"], fun() ->
+         sql(Db, ["SET ROLE app; CREATE SCHEMA IF NOT EXISTS ", Schema, ";",
+                  [["ALTER DEFAULT PRIVILEGES IN SCHEMA ", Schema,
+                    " GRANT ALL ON ", Kind, " TO ", To, ";"]
+                   || {Kind, To} <- [{"TABLES", "PUBLIC, anon, authenticated, worker"},
+                                     {"SEQUENCES", "PUBLIC, anon, authenticated"},
+                                     {"ROUTINES", "anon, authenticated"}]],
+                  "GRANT USAGE ON SCHEMA ", Schema, " TO worker;"
+                  "CREATE TABLE remora_mine (); CREATE FUNCTION remora_my() RETURNS int RETURN 1"]),
+         Migrate(),
+         [?assertEqual(["remora_mine", "remora_my"], usable_by(Db, Role))
+          || Role <- ["anon", "authenticated"]],
+         ?assertEqual("claimed", claim_as(Db, "worker; SET search_path = " ++ Schema)),
+         sql(Db, ["SET ROLE worker; INSERT INTO ", Schema, ".remora_leases "
+                  "VALUES ('other', 'v', '', 1, 1, false, false, NULL, now())"]),
+         sql(Db, ["GRANT SELECT ON ", Schema, ".remora_durable_entities TO anon"]),
+         Before = rights(Db),
+         Migrate(),
+         ?assertEqual(Before, rights(Db))
+     end) || {Schema, Migrate} <- [{"public", fun() -> {0, _} = migrate(Db, Flags) end},
+                                   {"app", fun() -> sql(Db, ["SET ROLE app;", Script]) end}]].
+
+%% The superuser upgrades tables of the role app. Other roles reach them in three ways.
+an_upgrade_keeps_rights(Config) ->
+    Db = db(Config),
+    {0, Script} = migrate(Db, ["--print", "--durable"]),
+    [with_roles(Config, ["anon", "worker"], fun() ->
+         sql(Db, ["SET ROLE app;", [shipped("erl/durable/priv/schema/" ++ F) || F <- Files],
+                  "RESET ROLE; GRANT USAGE ON SCHEMA public TO PUBLIC;", Grant]),
+         {Before, OfAnon} = {rights(Db), usable_by(Db, "anon")},
+         sql(Db, Script),
+         ?assertEqual({[], OfAnon}, {Before -- rights(Db), usable_by(Db, "anon")}),
+         [?assertEqual("claimed", claim_as(Db, Role)) || Role <- ["app", "worker"]]
+     end) || {Files, Grant} <-
+                 [{["1.sql"], "GRANT ALL ON ALL TABLES IN SCHEMA public TO worker, anon"},
+                  {["1.sql", "2.sql"], "GRANT ALL ON ALL TABLES IN SCHEMA public TO PUBLIC"},
+                  {["1.sql", "2.sql"], "GRANT pg_read_all_data, pg_write_all_data TO worker"}]].
+
+the_manuals_grants_suffice(Config) ->
+    Db = db(Config),
+    {match, [Grants]} = re:run(shipped("erl/doc/postgres.md"), "```sql\n(GRANT[^`]*)",
+                               [{capture, all_but_first, list}]),
+    with_roles(Config, ["worker"], fun() ->
+        {0, _} = migrate(Db, ["--lease", "shop", "--durable"]),
+        ?assertEqual([], usable_by(Db, "worker")),
+        sql(Db, ["GRANT USAGE ON SCHEMA public TO worker;",
+                 string:replace(Grants, "TO app", "TO worker", all)]),
+        ?assertEqual(["remora_durable_entities_claim_seq", "remora_lease_names",
+                      "remora_record_lease_name"],
+                     usable_by(Db, "app") -- usable_by(Db, "worker")),
+        ?assertEqual("claimed", claim_as(Db, "worker"))
+    end).
+
+-spec with_roles(ct_suite:ct_config(), [string()], fun(() -> term())) -> term().
+with_roles(Config, Roles, Fun) ->
+    Db = db(Config),
+    sql(Db, ["GRANT CREATE ON DATABASE postgres TO app;",
+             [["CREATE ROLE ", R, " LOGIN;"] || R <- Roles]]),
+    try
+        Fun()
+    after
+        init_per_testcase(again, Config),
+        sql(Db, ["SET client_min_messages = error; DROP SCHEMA IF EXISTS app CASCADE;"
+                 "REVOKE CREATE ON DATABASE postgres FROM app; DROP ROLE ", lists:join(",", Roles)])
+    end.
+
+-spec usable_by(map(), string()) -> [string()].
+usable_by(Db, Role) ->
+    string:lexemes(sql(Db, string:replace(
+        "SELECT relname FROM pg_class WHERE relname ~ '^remora' AND CASE relkind "
+        "WHEN 'r' THEN has_table_privilege(ROLE, oid, 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE') "
+        "WHEN 'S' THEN has_sequence_privilege(ROLE, oid, 'USAGE, SELECT, UPDATE') END "
+        "UNION SELECT proname FROM pg_proc "
+        "WHERE proname ~ '^remora' AND has_function_privilege(ROLE, oid, 'EXECUTE') ORDER BY 1",
+        "ROLE", ["'", Role, "'"], all)), "\n").
+
+-spec rights(map()) -> [string()].
+rights(Db) ->
+    string:lexemes(sql(Db, "SELECT relname, relacl::text FROM pg_class WHERE relname ~ '^remora' "
+                           "UNION SELECT proname, proacl::text FROM pg_proc "
+                           "WHERE proname ~ '^remora' ORDER BY 1"), "\n").
+
+-spec claim_as(map(), string()) -> string().
+claim_as(Db, Role) ->
+    sql(Db, ["SET ROLE ", Role, "; SELECT left(remora_durable_claim('kind', jsonb_build_array("
+             "jsonb_build_object('key', current_user, 'token', 1))), 7) "
+             "FROM remora_durable_begin(3, '')"]).
 
 %% The manual tells users to make a schema with the name of remora's role.
 a_schema_of_their_own(Config) ->
