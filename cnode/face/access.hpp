@@ -1,5 +1,5 @@
-// Who may look. Without a token whoever reaches the port may, which is this machine then; so a page of another site in a
-// browser here must not: it would ask by a name of its own that leads to this machine (DNS rebinding). With a token each
+// Judges the headers of a request. Without a token the port is on loopback, and a page of another site in a browser here
+// must not look: it would ask by a name of its own that leads to this machine (DNS rebinding). With a token each
 // request has it, as a bearer's or, for browsers, as the password of any user.
 #pragma once
 
@@ -19,6 +19,7 @@ public:
 
   enum class verdict { ok, wrong_host, no_token };
   verdict judge(std::string_view host, std::string_view authorization) const; // as the headers have them
+  bool has_token() const { return !token_.empty(); }
   void set_token(std::string token) { token_ = std::move(token); }
 
 private:

@@ -45,7 +45,7 @@ answer desk::handle(request const& r) {
   auto const verdict = access_.judge(r.host, r.authorization);
   // Whoever watches over the program has no token, and learns one word.
   if (path == "/healthz") return {.body = "ok\n"};
-  if (path == "/readyz") return ready(verdict == access::verdict::ok);
+  if (path == "/readyz") return ready(r);
   if (verdict == access::verdict::wrong_host)
     return refusal(403, "the Host header must be an address of this machine, localhost, or the node's host");
   if (verdict == access::verdict::no_token) {
@@ -53,11 +53,22 @@ answer desk::handle(request const& r) {
     out.asks_token = true;
     return out;
   }
+  if (path == "/metrics") return scrape(wanted_form(r.accept));
+  if (!may_see_names(r))
+    return refusal(403,
+                   "only the node's user and root may see this, and the system does not confirm that this "
+                   "connection is theirs; to let others in, give the node a token with "
+                   "--metrics-token-file or the option metrics_token_file");
   return show(r, path);
 }
 
+// The texts of problems and events can quote names and keys too.
+bool desk::may_see_names(request const& r) const {
+  return access_.judge(r.host, r.authorization) == access::verdict::ok &&
+         (access_.has_token() || r.is_own_user());
+}
+
 answer desk::show(request const& r, std::string_view path) {
-  if (path == "/metrics") return scrape(wanted_form(r.accept));
   if (path == "/") return {.type = "text/html; charset=utf-8", .body = std::string(page_html())};
   if (path == "/page.css") return {.type = "text/css; charset=utf-8", .body = std::string(page_css())};
   if (path == "/page.js") return {.type = "text/javascript; charset=utf-8", .body = std::string(page_js())};
@@ -109,11 +120,11 @@ answer desk::answer_later(std::string_view type, question ask, std::function<std
   return {.type = type, .pending = [body] { return *body; }};
 }
 
-answer desk::ready(bool may_look) const {
+answer desk::ready(request const& r) const {
   auto const problems = find_problems(subject_);
   bool const is_ready = std::ranges::none_of(problems, &problem::blocks_readiness);
   auto out = is_ready ? answer{.body = "ready\n"} : refusal(503, "not ready");
-  if (may_look)
+  if (!problems.empty() && may_see_names(r))
     for (auto const& one : problems) out.body += base::to_line(one.text) + "\n";
   return out;
 }

@@ -27,6 +27,8 @@ struct request { // the headers as they came; what is not there is empty
   std::string_view authorization;
   std::string_view accept;
   std::string_view last_event; // Last-Event-ID
+  // Whether the client is known to run as the node's user or as root. It asks the kernel, so scrapes do not call it.
+  std::function<bool()> is_own_user = [] { return false; };
 };
 
 struct answer {
@@ -49,7 +51,8 @@ public:
   face::access& access() { return access_; }
 
 private:
-  answer ready(bool may_look) const;
+  bool may_see_names(request const& r) const;
+  answer ready(request const& r) const;
   answer show(request const& r, std::string_view path); // to whoever may look
   answer scrape(exposition::form form);
   using question = std::function<node::task<etf::term>(node::self)>;

@@ -48,10 +48,7 @@ tcp::socket as_tcp(asio::any_io_executor const& executor, int local) {
 }
 
 // Whoever is at the other end is of our user, or root.
-bool is_of_ours(int socket) {
-  auto const user = os::peer_user(socket);
-  return user && (*user == ::geteuid() || *user == 0);
-}
+bool is_of_ours(int socket) { return os::is_own_or_root(os::peer_user(socket)); }
 
 // Somebody else's socket may tell us anything; root may ask everybody.
 bool may_ask(int socket) { return ::geteuid() == 0 || is_of_ours(socket); }

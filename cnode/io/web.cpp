@@ -5,6 +5,7 @@
 #include "io/http.hpp"
 #include "io/secret_file.hpp"
 #include "io/sockets.hpp"
+#include "os/system.hpp"
 
 #include <boost/asio/post.hpp>
 #include <boost/beast/http/empty_body.hpp>
@@ -17,6 +18,7 @@
 #include <algorithm>
 #include <charconv>
 #include <list>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -34,21 +36,35 @@ std::string web_origin(tcp::socket const& socket) {
   return from.is_v4() ? share(from.to_v4().to_bytes()) : share(from.to_v6().to_bytes());
 }
 
+bool is_from_own_user(tcp::socket const& socket) {
+  error_code gone;
+  auto const to = socket.local_endpoint(gone);
+  auto const from = gone ? to : socket.remote_endpoint(gone);
+  if (gone) return false;
+  auto const is_own = [&](auto const& client, auto const& server) {
+    return os::is_own_or_root(
+        os::loopback_user({client.to_bytes(), from.port()}, {server.to_bytes(), to.port()}));
+  };
+  auto const client = unmapped(from.address());
+  auto const server = unmapped(to.address());
+  if (client.is_v4() != server.is_v4()) return false;
+  return client.is_v4() ? is_own(client.to_v4(), server.to_v4()) : is_own(client.to_v6(), server.to_v6());
+}
+
 std::string_view header(http::request<http::empty_body> const& r, http::field name) {
   auto const value = r[name];
   return {value.data(), value.size()};
 }
 
-face::request as_asked(http::request<http::empty_body> const& r) {
+face::request as_asked(http::request<http::empty_body> const& r, std::function<bool()> is_own_user) {
+  auto const last_event = r["Last-Event-ID"];
   return {.method = {r.method_string().data(), r.method_string().size()},
           .target = {r.target().data(), r.target().size()},
           .host = header(r, http::field::host),
           .authorization = header(r, http::field::authorization),
           .accept = header(r, http::field::accept),
-          .last_event = [&r] {
-            auto const value = r["Last-Event-ID"];
-            return std::string_view(value.data(), value.size());
-          }()};
+          .last_event = {last_event.data(), last_event.size()},
+          .is_own_user = std::move(is_own_user)};
 }
 
 // What a browser may do with it: show it, and nothing that it did not get from here.
@@ -80,6 +96,13 @@ struct web::shared : std::enable_shared_from_this<shared> {
     stream connection;
     asio::steady_timer limit; // of what it does just now
     asio::steady_timer pause; // of an answer that goes on
+    std::optional<bool> has_own_user{};
+
+    // The user of a connection never changes, and the lookup is slow on macOS.
+    bool is_own_user() {
+      if (!has_own_user) has_own_user = is_from_own_user(connection.socket());
+      return *has_own_user;
+    }
   };
   using visitor_ptr = std::shared_ptr<visitor>;
 
@@ -160,7 +183,8 @@ asio::awaitable<void> web::shared::converse(shared& all, visitor_ptr who) {
     if (unread && unread != http::error::header_limit) co_return; // gone, too slow, or no HTTP
     auto const& asked = parser.get();
     bool const goes_on = parser.is_done() && asked.keep_alive(); // what has a body is answered, and not read
-    auto answer = unread ? face::too_long() : all.handle(as_asked(asked));
+    auto answer =
+        unread ? face::too_long() : all.handle(as_asked(asked, std::bind_front(&visitor::is_own_user, who)));
     bool const head = !unread && asked.method() == http::verb::head;
     if (answer.more && !head) {
       auto going = go_on(all, std::move(who), std::move(answer));

@@ -9,8 +9,10 @@
 #include <netinet/in.h>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <sys/types.h>
+#include <unistd.h>
 
 namespace remora::os {
 
@@ -37,6 +39,17 @@ void lower_thread_priority();
 
 // Returns the user at the other end of a local socket, as the kernel knows it.
 std::optional<::uid_t> peer_user(int socket);
+
+// Whether this is the user of this process, or root.
+inline bool is_own_or_root(std::optional<::uid_t> user) { return user == ::geteuid() || user == 0U; }
+
+struct tcp_end {
+  std::span<std::uint8_t const> address; // It has 4 or 16 bytes, and is not an IPv4-mapped one.
+  std::uint16_t port = 0;
+};
+// Returns the user whose socket is connected from one end to the other over loopback. It returns nothing if no process
+// has that socket open, or if the system does not reveal its user.
+std::optional<::uid_t> loopback_user(tcp_end from, tcp_end to);
 
 using users_by_port = std::map<std::uint16_t, std::set<::uid_t>>;
 struct tcp_listeners {

@@ -8,6 +8,7 @@
 #include <cstring>
 #include <ctime>
 #include <dirent.h>
+#include <limits>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
@@ -23,22 +24,23 @@ namespace remora::os {
 
 namespace {
 
-// The kernel answers what it has at once: nothing here waits.
-bool ask_kernel(int socket, unsigned char family, users_by_port& into) {
+// The kernel answers what it has at once: nothing here waits. Only a dump has more than one answer.
+template <class Take>
+bool ask_sock_diag(::inet_diag_req_v2 const& what, bool is_dump, Take take) {
+  descriptor const socket(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
   struct {
     ::nlmsghdr head;
     ::inet_diag_req_v2 what;
-  } question{};
+  } question{{}, what};
   question.head.nlmsg_len = sizeof question;
   question.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
-  question.head.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-  question.what.sdiag_family = family;
+  question.head.nlmsg_flags = is_dump ? NLM_F_REQUEST | NLM_F_DUMP : NLM_F_REQUEST;
   question.what.sdiag_protocol = IPPROTO_TCP;
-  question.what.idiag_states = 1U << TCP_LISTEN;
-  if (::send(socket, &question, sizeof question, 0) != sizeof question) return false;
+  if (socket.number < 0 || ::send(socket.number, &question, sizeof question, 0) != sizeof question)
+    return false;
   std::array<char, 32'768> part{};
   while (true) {
-    auto const count = ::recv(socket, part.data(), part.size(), 0);
+    auto const count = ::recv(socket.number, part.data(), part.size(), 0);
     if (count < 0 && errno == EINTR) continue;
     if (count <= 0) return false;
     auto const size = static_cast<std::size_t>(count);
@@ -51,16 +53,32 @@ bool ask_kernel(int socket, unsigned char family, users_by_port& into) {
       if (head.nlmsg_type == NLMSG_ERROR || !whole) return false;
       ::inet_diag_msg one{};
       std::memcpy(&one, part.data() + at + NLMSG_HDRLEN, sizeof one);
-      into[ntohs(one.id.idiag_sport)].insert(one.idiag_uid);
+      take(one);
+      if (!is_dump) return true;
       at += NLMSG_ALIGN(head.nlmsg_len);
     }
   }
 }
 
-bool by_netlink(users_by_port& into) {
-  descriptor const socket(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
-  return socket.number >= 0 && ask_kernel(socket.number, AF_INET, into) &&
-         ask_kernel(socket.number, AF_INET6, into);
+bool by_netlink(unsigned char family, users_by_port& into) {
+  ::inet_diag_req_v2 what{};
+  what.sdiag_family = family;
+  what.idiag_states = 1U << TCP_LISTEN;
+  return ask_sock_diag(what, true, [&into](::inet_diag_msg const& one) {
+    into[ntohs(one.id.idiag_sport)].insert(one.idiag_uid);
+  });
+}
+
+// The kernel reports one uid for all users that this process's user namespace does not map (user_namespaces(7)).
+bool may_be_unmapped(::uid_t user) {
+  ::uid_t overflow = 65'534; // The default stays if the file is hidden, as by systemd's ProcSubset.
+  std::istringstream(read_proc_file("/proc/sys/kernel/overflowuid")) >> overflow;
+  if (user != overflow) return false;
+  ::uid_t inside = 0;
+  ::uid_t outside = 0;
+  ::uid_t count = 0;
+  std::istringstream(read_proc_file("/proc/self/uid_map")) >> inside >> outside >> count;
+  return count != std::numeric_limits<::uid_t>::max();
 }
 
 // sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid ..
@@ -134,9 +152,29 @@ std::optional<::uid_t> peer_user(int socket) {
   return peer.uid;
 }
 
+// This is one lookup in the kernel's hash table, which also finds an IPv6 socket by its IPv4 addresses. If there is no
+// such connection, it finds a listener at `from`. A socket that has been closed has no inode, and may seem to be root's.
+std::optional<::uid_t> loopback_user(tcp_end from, tcp_end to) {
+  constexpr unsigned loopback_interface = 1; // A socket may be bound to it.
+  ::inet_diag_req_v2 what{};
+  what.sdiag_family = from.address.size() == sizeof(::in_addr) ? AF_INET : AF_INET6;
+  what.id.idiag_sport = htons(from.port);
+  what.id.idiag_dport = htons(to.port);
+  std::memcpy(what.id.idiag_src, from.address.data(), from.address.size());
+  std::memcpy(what.id.idiag_dst, to.address.data(), to.address.size());
+  what.id.idiag_if = loopback_interface;
+  what.id.idiag_cookie[0] = what.id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
+  std::optional<::uid_t> user;
+  ask_sock_diag(what, false, [&user](::inet_diag_msg const& one) {
+    if (one.idiag_state != TCP_LISTEN && one.idiag_inode != 0 && !may_be_unmapped(one.idiag_uid))
+      user = one.idiag_uid;
+  });
+  return user;
+}
+
 tcp_listeners find_listeners() {
   tcp_listeners found;
-  if (by_netlink(found.users)) return found;
+  if (by_netlink(AF_INET, found.users) && by_netlink(AF_INET6, found.users)) return found;
   std::string const why = std::strerror(errno);
   found.users.clear();
   bool const four = by_proc("/proc/net/tcp", found.users);

@@ -43,18 +43,31 @@ std::vector<::proc_fdinfo> descriptors_of(::pid_t process) {
       [=](void* into, int bytes) { return ::proc_pidinfo(process, PROC_PIDLISTFDS, 0, into, bytes); });
 }
 
+std::vector<::pid_t> all_processes() {
+  return list_of<::pid_t>(
+      [](void* into, int bytes) { return ::proc_listpids(PROC_ALL_PIDS, 0, into, bytes); });
+}
+
 // See fill_socketinfo() in bsd/kern/socket_info.c.
-void add_listeners_of(::pid_t process, users_by_port& into) {
+template <class Take>
+void each_tcp_socket(::pid_t process, Take take) {
   ::proc_bsdinfo owner{};
   if (::proc_pidinfo(process, PROC_PIDTBSDINFO, 0, &owner, sizeof owner) <= 0) return;
   for (auto const& file : descriptors_of(process)) {
     if (file.proc_fdtype != PROX_FDTYPE_SOCKET) continue;
     ::socket_fdinfo socket{};
     if (::proc_pidfdinfo(process, file.proc_fd, PROC_PIDFDSOCKETINFO, &socket, sizeof socket) <= 0) continue;
-    auto const& tcp = socket.psi.soi_proto.pri_tcp;
-    if (socket.psi.soi_kind == SOCKINFO_TCP && tcp.tcpsi_state == TSI_S_LISTEN)
-      into[ntohs(static_cast<std::uint16_t>(tcp.tcpsi_ini.insi_lport))].insert(owner.pbi_uid);
+    if (socket.psi.soi_kind == SOCKINFO_TCP) take(socket.psi.soi_proto.pri_tcp, owner.pbi_uid);
   }
+}
+
+std::uint16_t port_of(int in_network_order) { return ntohs(static_cast<std::uint16_t>(in_network_order)); }
+
+// An IPv4 address is in the last four bytes, also for an IPv6 socket (in_addr_4in6 in bsd/netinet/in_pcb.h).
+bool is_at(tcp_end end, ::in_sockinfo const& socket, ::in6_addr const& address, int port) {
+  bool const is_ipv4 = (socket.insi_vflag & INI_IPV4) != 0;
+  return port_of(port) == end.port &&
+         std::ranges::equal(std::span(address.s6_addr).last(is_ipv4 ? 4 : 16), end.address);
 }
 
 } // namespace
@@ -101,12 +114,29 @@ std::optional<::uid_t> peer_user(int socket) {
   return user;
 }
 
+// It finds only the sockets of the users that sees_listeners_of() names.
+std::optional<::uid_t> loopback_user(tcp_end from, tcp_end to) {
+  std::optional<::uid_t> found;
+  for (auto const process : all_processes()) {
+    each_tcp_socket(process, [&](::tcp_sockinfo const& tcp, ::uid_t user) {
+      auto const& ends = tcp.tcpsi_ini;
+      if (is_at(from, ends, ends.insi_laddr.ina_6, ends.insi_lport) &&
+          is_at(to, ends, ends.insi_faddr.ina_6, ends.insi_fport))
+        found = user;
+    });
+    if (found) break;
+  }
+  return found;
+}
+
 tcp_listeners find_listeners() {
-  auto const processes =
-      list_of<::pid_t>([](void* into, int bytes) { return ::proc_listpids(PROC_ALL_PIDS, 0, into, bytes); });
+  auto const processes = all_processes();
   tcp_listeners found;
   if (processes.empty()) found.problem = std::string("proc_listpids: ") + std::strerror(errno);
-  for (auto const process : processes) add_listeners_of(process, found.users);
+  for (auto const process : processes)
+    each_tcp_socket(process, [&found](::tcp_sockinfo const& tcp, ::uid_t user) {
+      if (tcp.tcpsi_state == TSI_S_LISTEN) found.users[port_of(tcp.tcpsi_ini.insi_lport)].insert(user);
+    });
   return found;
 }
 

@@ -100,8 +100,9 @@ pub type Side {
 
 /// Serves metrics for Prometheus, probes for Kubernetes and a page about the
 /// cluster by HTTP, at `PORT` of this machine alone or at `ADDRESS:PORT`. Other
-/// addresses than this machine's own need `with_metrics_token_file`. By default
-/// there is no server.
+/// addresses than this machine's own need `with_metrics_token_file`. Without a
+/// token, only the node's user and root see the page. By default there is no
+/// server.
 ///
 /// ```gleam
 /// import remora

@@ -7,7 +7,7 @@
 -define(WAIT, 20_000).
 
 cases() -> [metrics_are_clean, prometheus_scrapes, alerts_and_dashboard, series_do_not_grow, not_ready_when_cut_off,
-            other_addresses_need_a_token, names_of_others_are_refused,
+            other_addresses_need_a_token, names_of_others_are_refused, other_users_are_refused,
             doctor_finds_what_is_wrong, doctor_compares_nodes, doctor_compares_clocks, tools_report_lost_voters, status_of_all, json_is_documented,
             probe_remora, probe_plain_node].
 
@@ -141,6 +141,49 @@ names_of_others_are_refused(Config) ->
         ?assertMatch({403, _, _}, web_client:get(Port, "/metrics", [{"Host", "evil.example:" ++ integer_to_list(Port)}])),
         ?assertMatch({200, _, _}, web_client:get(Port, "/metrics", [{"Host", "localhost:" ++ integer_to_list(Port)}]))
     end).
+
+%% The last two nodes run as nobody. The user namespace of the last maps no other user, so all of
+%% them look like nobody there.
+other_users_are_refused(Config) ->
+    case os:cmd("id -u") of
+        "0\n" ->
+            Nobody = user(65534),
+            Namespace = ["unshare", "--map-user=65534"],
+            [?assertEqual(Expected, ask_as_users(Config, Under, Listen), {Under, Listen})
+             || {Under, Listen, Expected} <- [{[], "127.0.0.1", [200, 403, 403]},
+                                              {[], "[::1]", [200, 403, 403]},
+                                              {Nobody, "127.0.0.2", [200, 200, 403]},
+                                              {Namespace, "127.0.0.1", [403, 403, 403]}]];
+        _ -> {skip, "It needs root."}
+    end.
+
+-spec user(integer()) -> [string()].
+user(Uid) -> ["setpriv", "--reuid", integer_to_list(Uid), "--clear-groups"].
+
+%% Returns the status of a search for root, for nobody and for another user. All of them can scrape.
+-spec ask_as_users(ct_suite:ct_config(), [string()], string()) -> [integer()].
+ask_as_users(Config, Under, Address) ->
+    Port = integer_to_list(remora_ct:free_port()),
+    Run = [remora_ct:remora_program(), "run",
+           "--name", lists:concat([remora_ct:unique("users"), "@127.0.0.1"]),
+           "--epmd-port", integer_to_list(remora_ct:epmd_port(Config)),
+           "--metrics", Address ++ ":" ++ Port],
+    Environment = [{"REMORA_COOKIE", remora_ct:cookie(Config)}],
+    Log = file(Config, "users.log", ""),
+    Node = remora_ct:start_program("/usr/bin/env", Under ++ Run, Environment, Log),
+    Get = fun(Uid, Path) ->
+              Client = ["bash -c 'exec 3<>/dev/tcp/", string:trim(Address, both, "[]"), "/", Port,
+                        "; printf \"GET ", Path, " HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n\" >&3"
+                        "; head -c 12 <&3'"],
+              "HTTP/1.0 " ++ Status = os:cmd(lists:join(" ", user(Uid) ++ [Client])),
+              list_to_integer(Status)
+          end,
+    try
+        {line, _} = remora_ct:await_line(Node, ?WAIT),
+        [begin 200 = Get(Uid, "/metrics"), Get(Uid, "/list?of=names") end || Uid <- [0, 65534, 1]]
+    after
+        remora_ct:stop(Node)
+    end.
 
 %% Each fault is made, and is what the doctor says; behind it nothing can be looked at.
 doctor_finds_what_is_wrong(Config) ->

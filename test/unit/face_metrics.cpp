@@ -66,8 +66,19 @@ struct pair_of_nodes {
       door::install(b, {.version = "1.2.3"}, {.pg_scopes = {"pg"}, .registry = global::options{}});
   face::desk desk{subject_of(a, all), face::access("h", "")};
 
+  bool is_own_user = true;
+  int user_lookups = 0;
+
   face::answer get(std::string_view target, std::string_view accept = {}) {
-    return desk.handle({.method = "GET", .target = target, .host = "127.0.0.1:80", .accept = accept});
+    auto const look_up = [this] {
+      ++user_lookups;
+      return is_own_user;
+    };
+    return desk.handle({.method = "GET",
+                        .target = target,
+                        .host = "127.0.0.1:80",
+                        .accept = accept,
+                        .is_own_user = look_up});
   }
 };
 
@@ -208,6 +219,25 @@ TEST_CASE("face: who has no token learns that the node lives and whether it is r
   nodes.desk.access().set_token("");
   CHECK(nodes.get("/nothing").status == 404);
   CHECK(nodes.desk.handle({.method = "GET", .target = "/metrics", .host = "evil.example"}).status == 403);
+}
+
+TEST_CASE("face: without a token, another user gets only the metrics and the probes' verdicts") {
+  pair_of_nodes nodes;
+  CHECK(nodes.get("/readyz").body.size() > std::string_view("not ready\n").size());
+  nodes.is_own_user = false;
+  CHECK(nodes.get("/readyz").body == "not ready\n");
+  for (auto const* const path : {"/", "/events", "/list?of=names", "/entities", "/entity?kind=a&key=b"}) {
+    auto const refusal = nodes.get(path);
+    CHECK_MESSAGE(refusal.status == 403, path);
+    CHECK(refusal.body.find("--metrics-token-file") != std::string::npos);
+  }
+  nodes.w.pass(1s);
+  nodes.user_lookups = 0;
+  for (auto const* const path : {"/metrics", "/healthz", "/readyz"}) CHECK(nodes.get(path).status == 200);
+  nodes.desk.access().set_token("0123456789abcdef");
+  CHECK(nodes.desk.handle({.method = "GET", .target = "/", .authorization = "Bearer 0123456789abcdef"})
+            .status == 200);
+  CHECK(nodes.user_lookups == 0);
 }
 
 TEST_CASE("face: a node is ready when discovery has dialled what is listed, and it sees half of that") {

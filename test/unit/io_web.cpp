@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 #include <functional>
+#include <optional>
 #include <string>
 #include <unistd.h>
 #include <vector>
@@ -28,6 +29,7 @@ struct server {
             context,
             [this](face::request const& r) {
               asked.emplace_back(r.target);
+              if (r.target == "/user") is_own_user = r.is_own_user();
               return face::answer{.body = asked.back() == "/large" ? std::string(large, 'x') : asked.back()};
             },
             limits) {
@@ -60,6 +62,7 @@ struct server {
     return count == 0 ? "closed" : got.substr(0, count);
   }
   std::vector<std::string> asked;
+  std::optional<bool> is_own_user;
   io::asio::io_context context;
   io::web web;
   io::tcp::endpoint at;
@@ -82,6 +85,25 @@ TEST_CASE("web: requests are answered, and a connection goes on") {
     CHECK(said.ends_with("\r\n\r\n/here"));
   }
   CHECK(s.ask(c, "HEAD /here HTTP/1.1\r\nHost: x\r\n\r\n").ends_with("Content-Length: 5\r\n\r\n"));
+}
+
+// The server runs only after the client has acted. Linux reports a closed socket as root's.
+TEST_CASE("web: a client's user counts only while the client can read the answer") {
+  namespace ip = io::asio::ip;
+  auto const is_own = [](ip::address const& to, void (*then)(io::tcp::socket&)) {
+    server s({});
+    io::tcp::socket client(s.context);
+    client.connect({to, s.at.port()});
+    client.write_some(io::asio::buffer(std::string_view("GET /user HTTP/1.1\r\n\r\n")));
+    then(client);
+    REQUIRE(test::run_until(s.context, [&] { return s.is_own_user.has_value(); }));
+    return s.is_own_user == true;
+  };
+  auto const loopback = ip::address_v4::loopback();
+  CHECK(is_own(loopback, [](io::tcp::socket&) {}));
+  CHECK(is_own(ip::make_address_v6(ip::v4_mapped, loopback), [](io::tcp::socket&) {}));
+  CHECK(is_own(loopback, [](io::tcp::socket& c) { c.shutdown(io::tcp::socket::shutdown_send); }));
+  CHECK_FALSE(is_own(loopback, [](io::tcp::socket& c) { c.close(); }));
 }
 
 TEST_CASE("web: what comes with a body is answered, and its body is not read") {
