@@ -49,10 +49,10 @@ finding check_cookie(client_options const& o) {
 
 // It needs no connection, so it still works after an expiry. The node warns of its own certificates, and a
 // command's may be short-lived on purpose.
-void check_own_chain(client_options const& o, std::vector<finding>& out) {
+void check_own_chain(client_options const& o, io::tls_peers peers, std::vector<finding>& out) {
   auto const tls = read_tls(o.tls);
   if (!tls || !*tls) return; // The visit reports options that are wrong.
-  auto const first = io::own_expiry(**tls);
+  auto const first = io::own_expiry(**tls, peers);
   if (!first) return out.push_back({"TLS files", health::ill, first.error()});
   bool const has_expired = first->has_passed();
   out.push_back({"TLS files", has_expired ? health::ill : health::well, "this command's " + first->describe(),
@@ -177,10 +177,15 @@ std::string todo_for_failure(visit::failure cause, bool follows_vm) {
                       "still answers, and native.restart in its VM replaces a hung native service";
 }
 
-// Adds what the node and its peers report. For a VM with a companion, it returns that companion instead.
-std::optional<std::string> ask_nodes(client_options const& o, std::string const& node, bool follows_vm,
-                                     std::vector<finding>& out) {
+struct visited_node {
   std::optional<std::string> companion;
+  io::tls_peers peers = io::tls_peers::any; // Only a remora node that answers can show that it has no VM.
+};
+
+// Adds what the node and its peers report. For a VM with a companion, it returns that companion instead.
+visited_node ask_nodes(client_options const& o, std::string const& node, bool follows_vm,
+                       std::vector<finding>& out) {
+  visited_node visited;
   visit guest(o, node);
   if (follows_vm) guest.trust_cookie();
   guest.on_failure([&](std::string const& why) {
@@ -188,8 +193,8 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
   });
   guest.run([&](node::self me) -> node::task<int> {
     out.push_back({"connection", health::well, "it accepts the cookie and answers"});
-    companion = co_await companion_of(me, o, node);
-    if (companion) co_return exit_ok;
+    visited.companion = co_await companion_of(me, o, node);
+    if (visited.companion) co_return exit_ok;
     auto const none = etf::make(std::vector<int>{});
     auto const report = co_await me.rpc(etf::atom(node), "remora", "status", none, timeout_of(o));
     auto views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o) + face::view_time);
@@ -199,6 +204,7 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
       if (confirmed) views = std::move(confirmed);
     }
     if (report && views) {
+      if (face::part_of(*report, "vm").empty()) visited.peers = io::tls_peers::native;
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
       if (!face::text_of(face::part_of(*report, "election"), "lease_holder").empty())
         out.push_back(co_await check_standby(me, o, node));
@@ -211,20 +217,22 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
     }
     co_return exit_ok;
   });
-  return companion;
+  return visited;
 }
 
-std::optional<std::string> check_node(client_options const& o, std::string const& node, bool follows_vm,
-                                      std::vector<finding>& out) {
+visited_node check_node(client_options const& o, std::string const& node, bool follows_vm,
+                        std::vector<finding>& out) {
   out.push_back(check_port(o, node));
-  return out.back().is == health::well ? ask_nodes(o, node, follows_vm, out) : std::nullopt;
+  return out.back().is == health::well ? ask_nodes(o, node, follows_vm, out) : visited_node{};
 }
 
-void check_node_and_companion(client_options const& o, std::string const& node, std::vector<finding>& out) {
-  auto const companion = check_node(o, node, false, out);
-  if (!companion) return;
+io::tls_peers check_node_and_companion(client_options const& o, std::string const& node,
+                                       std::vector<finding>& out) {
+  auto const [companion, peers] = check_node(o, node, false, out);
+  if (!companion) return peers;
   out.push_back({"companion", health::well, fmt::format("that of {} is {}", node, *companion)});
   check_node(options_for_companion(o, *companion), *companion, true, out);
+  return peers;
 }
 
 int exit_code_of(std::vector<finding> const& found) {
@@ -246,11 +254,13 @@ int doctor(client_options const& o, std::string const& node) {
   if (node.find('@') == std::string::npos)
     return refused(fmt::format("{} is not a valid node name; a node name is NAME@HOST", node), exit_usage);
   std::string const host(base::host_of(node));
+  std::vector<finding> of_node{check_host(o, host)};
+  auto peers = io::tls_peers::any;
+  if (of_node.back().is == health::well && o.port == 0) of_node.push_back(check_epmd(o, host));
+  if (of_node.back().is == health::well) peers = check_node_and_companion(o, node, of_node);
   std::vector<finding> found{check_descriptors(), check_cookie(o)};
-  check_own_chain(o, found);
-  found.push_back(check_host(o, host));
-  if (found.back().is == health::well && o.port == 0) found.push_back(check_epmd(o, host));
-  if (found.back().is == health::well) check_node_and_companion(o, node, found);
+  check_own_chain(o, peers, found);
+  found.insert(found.end(), of_node.begin(), of_node.end());
   print_findings(o, found);
   return exit_code_of(found);
 }
@@ -258,16 +268,19 @@ int doctor(client_options const& o, std::string const& node) {
 int doctor_here(client_options o, std::string usual_node) {
   std::vector<finding> found{check_descriptors(), check_cookie(o), check_epmd(o, "127.0.0.1"),
                              check_host(o, short_host())};
-  check_own_chain(o, found);
-  int const code = exit_code_of(found);
+  std::vector<finding> of_node;
+  auto peers = io::tls_peers::any;
   if (usual_node.empty())
     if (auto const here = find_node_here(o, usual_node); !here)
-      found.push_back({"node", health::unknown, here.error()});
+      of_node.push_back({"node", health::unknown, here.error()});
   if (!usual_node.empty()) {
-    found.push_back({"node", health::well,
-                     fmt::format("the next checks are of {}; name it to get their exit code", usual_node)});
-    check_node_and_companion(o, usual_node, found);
+    of_node.push_back({"node", health::well,
+                       fmt::format("the next checks are of {}; name it to get their exit code", usual_node)});
+    peers = check_node_and_companion(o, usual_node, of_node);
   }
+  check_own_chain(o, peers, found);
+  int const code = exit_code_of(found);
+  found.insert(found.end(), of_node.begin(), of_node.end());
   print_findings(o, found);
   return code;
 }

@@ -150,14 +150,17 @@ void examine_certificate(etf::view tls, std::vector<finding>& out) {
   if (tls.empty() || is_true(tls, "expired")) return;
   bool const is_due = number_of(tls, "days_left") < days_left_min;
   out.push_back({"certificate", is_due ? health::ill : health::well, describe_certificate(tls),
-                 is_due ? "issue a new one; the node reloads it automatically" : ""});
+                 is_due ? "replace it there with a new one; the node reloads it automatically" : ""});
 }
 
 } // namespace
 
 std::string describe_certificate(etf::view tls) {
   auto const name = text_of(tls, "certificate");
-  auto const until = text_of(tls, "certificate_until");
+  auto until = text_of(tls, "certificate_until");
+  // An older node does not report it.
+  if (auto const source = text_of(tls, "certificate_source"); !source.empty())
+    until += fmt::format(" (in {})", source);
   if (is_true(tls, "expired")) return fmt::format("its {} expired at {}", name, until);
   return fmt::format("its {} expires in {} days, at {}", name, number_of(tls, "days_left"), until);
 }

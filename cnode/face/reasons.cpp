@@ -80,7 +80,8 @@ constexpr std::array reasons_known{
     reason{"membership_refused", "its datagrams use a different key",
            "give all nodes the same cookie, or the same key file"},
     reason{"certificate_ends", "a certificate in this node's chain expires soon, or has expired",
-           "renew it; nodes reload their files and keep their open connections, so do not restart them"},
+           "replace it with a new one; nodes reload their files and keep their open connections, so do not "
+           "restart them"},
     reason{"own_host", "this node's host name does not lead to this machine",
            "give the node a name with an address of this machine"},
     reason{"process_crashed", "a native process crashed", "see its exit reason in the log"},

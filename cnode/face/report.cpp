@@ -270,6 +270,7 @@ etf::term report(subject const& s) {
     auto const ours = s.program.own_certificate();
     out.add("tls", record()
                        .add("certificate", ours.name)
+                       .add("certificate_source", ours.source)
                        .add("certificate_until", ours.until)
                        .add("days_left", ours.days_left)
                        .add("expired", ours.has_expired)

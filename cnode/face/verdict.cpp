@@ -346,7 +346,8 @@ private:
   void check_certificate() {
     if (!subject_.program.own_certificate) return;
     if (auto const first = subject_.program.own_certificate(); first.has_expired)
-      add(problem_kind::certificate, fmt::format("its {} expired at {}", first.name, first.until),
+      add(problem_kind::certificate,
+          fmt::format("its {} expired at {} (in {})", first.name, first.until, first.source),
           find_reason("certificate_ends")->todo);
   }
 

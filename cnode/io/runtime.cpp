@@ -124,7 +124,9 @@ runtime::parts::parts(runtime_options o, io::asio::io_context* shared)
 
 std::unique_ptr<io::tls> runtime::parts::made_tls() {
   if (!options.tls) return nullptr;
-  return std::make_unique<io::tls>(context, files, *options.tls, [this](io::event const& e) { tell(e); });
+  auto const peers = is_companion() || options.tls->is_of_vm ? io::tls_peers::any : io::tls_peers::native;
+  return std::make_unique<io::tls>(context, files, *options.tls, peers,
+                                   [this](io::event const& e) { tell(e); });
 }
 
 io::driver_options runtime::parts::dialling_options() {

@@ -24,14 +24,14 @@ event tls_event(io::level level, std::string name, std::string text) {
 
 } // namespace
 
-tls::tls(asio::io_context& context, worker& files, dist::tls_options options,
+tls::tls(asio::io_context& context, worker& files, dist::tls_options options, tls_peers peers,
          std::function<void(event const&)> told)
-    : context_(context), files_(files), options_(std::move(options)), told_(std::move(told)),
+    : context_(context), files_(files), options_(std::move(options)), peers_(peers), told_(std::move(told)),
       pause_(std::make_shared<asio::steady_timer>(context)) {}
 
 tls::~tls() { pause_->cancel(); }
 
-tls::made tls::make_contexts(dist::tls_options const& o) {
+tls::made tls::make_contexts(dist::tls_options const& o, tls_peers peers) {
   auto server = make_tls_context(o, true);
   if (!server) return {boost::system::in_place_error, server.error()};
   auto client = make_tls_context(o, false);
@@ -39,8 +39,10 @@ tls::made tls::make_contexts(dist::tls_options const& o) {
   auto out = std::make_shared<contexts>();
   out->server = std::move(*server);
   out->client = std::move(*client);
-  out->of_server = own_expiry(out->server.get(), out->client.get());
-  out->of_client = own_expiry(out->client.get(), out->server.get());
+  out->of_server = own_expiry(out->server.get(), out->client.get(), tls_peers::any);
+  out->of_client = own_expiry(out->client.get(), out->server.get(), tls_peers::any);
+  out->first = earlier(own_expiry(out->server.get(), out->client.get(), peers),
+                       own_expiry(out->client.get(), out->server.get(), peers));
   return {boost::system::in_place_value, std::move(out)};
 }
 
@@ -52,7 +54,7 @@ std::string tls::begin() {
   }
   paths.erase("");
   auto stamps = read_stamps(paths); // They come first, so that no later change is missed.
-  auto first = make_contexts(options_);
+  auto first = make_contexts(options_, peers_);
   if (!first) return first.error();
   now_used_ = std::move(**first);
   poll_.emplace(context_.get_executor(), files_, std::move(stamps), file_poll_period, [this] { reload(); });
@@ -80,7 +82,7 @@ asio::awaitable<void> tls::check_periodically() {
 
 // A certificate and its key are often replaced one after the other, and do not match in between.
 asio::awaitable<void> tls::renew() {
-  auto const read = [o = options_] { return make_contexts(o); };
+  auto const read = [o = options_, peers = peers_] { return make_contexts(o, peers); };
   auto found = co_await files_.run("tls", read);
   if (!found) {
     if (std::exchange(file_problem_, found.error()) != found.error())
@@ -89,7 +91,7 @@ asio::awaitable<void> tls::renew() {
     co_return;
   }
   file_problem_.clear();
-  bool const other = (*found)->first() != now_used_.first();
+  bool const other = (*found)->first != now_used_.first;
   now_used_ = std::move(**found);
   if (!other) co_return;
   told_(tls_event(level::notice, "tls_files", "new connections use another certificate"));
@@ -98,16 +100,17 @@ asio::awaitable<void> tls::renew() {
 }
 
 otp::about::certificate tls::own_certificate() const {
-  auto const first = now_used_.first();
+  auto const first = now_used_.first;
   return {.until = fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(first.at)),
           .days_left = first.seconds_left() / 86'400,
           .name = first.certificate,
           .unix_time = first.at,
-          .has_expired = first.has_passed()};
+          .has_expired = first.has_passed(),
+          .source = first.source};
 }
 
 void tls::warn_of_end() {
-  auto const first = now_used_.first();
+  auto const first = now_used_.first;
   auto const due = dist::due_warning(first.seconds_left());
   if (due && due != warned_)
     told_(tls_event(
@@ -119,8 +122,14 @@ void tls::warn_of_end() {
 
 std::string tls::explain_alert(std::string why, bool is_server) const {
   auto const& own = is_server ? now_used_.of_server : now_used_.of_client;
-  if (!why.starts_with(dist::refused_by_peer) || !own.has_passed()) return why;
-  return fmt::format("{}; this node's {}", why, own.describe());
+  if (!own.has_passed()) return why;
+  // A native peer accepts some chains that have expired for a VM, and may have another reason.
+  bool const is_cause = now_used_.first.has_passed() || why.find("expired") != std::string::npos;
+  if (why.starts_with(dist::refused_by_peer) && is_cause)
+    return fmt::format("{}; this node's {}", why, own.describe());
+  if (why.ends_with(expiry{own.at, own.certificate}.describe()))
+    return fmt::format("{}; this node has it too, in {}", why, own.source);
+  return why;
 }
 
 asio::awaitable<tls::greeted> tls::accept(tcp::socket socket) {
@@ -176,10 +185,10 @@ std::vector<std::string> own_hosts(dist::tls_options const& options) {
   return names_in(SSL_CTX_get0_certificate(context->get()), dist::tls_names::host);
 }
 
-base::result<expiry, std::string> own_expiry(dist::tls_options const& options) {
-  auto const made = tls::make_contexts(options);
+base::result<expiry, std::string> own_expiry(dist::tls_options const& options, tls_peers peers) {
+  auto const made = tls::make_contexts(options, peers);
   if (!made) return made.error();
-  return (*made)->first();
+  return (*made)->first;
 }
 
 } // namespace remora::io

@@ -2,7 +2,7 @@
 // hears of a connection. Both sides prove who they are (dist/tls_options.hpp); of a peer that is dialled the host has
 // to be in its certificate.
 //
-//   io::tls t(context, files, options, told);
+//   io::tls t(context, files, options, peers, told);
 //   if (auto const wrong = t.begin(); !wrong.empty()) ..          reads the files, and watches them from now on
 //   auto const greeting = t.accept(std::move(socket));            or dial(socket, "app@db1")
 //
@@ -32,7 +32,7 @@ namespace remora::io {
 
 class tls {
 public:
-  tls(asio::io_context& context, worker& files, dist::tls_options options,
+  tls(asio::io_context& context, worker& files, dist::tls_options options, tls_peers peers,
       std::function<void(event const&)> told);
   tls(tls const&) = delete;
   tls& operator=(tls const&) = delete;
@@ -54,22 +54,23 @@ public:
 
   otp::about::certificate own_certificate() const; // The one that expires first.
   // A peer's alert does not say which certificate it refuses, so this adds the one of ours that has expired.
+  // If this node has refused a certificate that it has itself, this adds its file.
   std::string explain_alert(std::string why, bool is_server) const;
 
 private:
-  friend base::result<expiry, std::string> own_expiry(dist::tls_options const& options);
+  friend base::result<expiry, std::string> own_expiry(dist::tls_options const& options, tls_peers peers);
 
   struct contexts {
     tls_context server;
     tls_context client;
+    // These count for any peer, because they explain a refusal that has happened.
     expiry of_server;
     expiry of_client;
-
-    expiry first() const { return earlier(of_server, of_client); }
+    expiry first; // Of both sides, for the peers that this node expects.
   };
   using made = base::result<std::shared_ptr<contexts>, std::string>;
 
-  static made make_contexts(dist::tls_options const& o);
+  static made make_contexts(dist::tls_options const& o, tls_peers peers);
   asio::awaitable<greeted> greet(tcp::socket socket, ssl_ptr ssl,
                                  std::string dialled); // Empty when accepting.
   asio::awaitable<void> renew();
@@ -79,6 +80,7 @@ private:
   asio::io_context& context_;
   worker& files_;
   dist::tls_options options_;
+  tls_peers peers_;
   std::function<void(event const&)> told_;
   contexts now_used_;
   std::optional<int> warned_; // of so many days
@@ -90,6 +92,6 @@ private:
 // The hosts in the certificate that a node with these options shows when it dials. Empty if it cannot be read.
 std::vector<std::string> own_hosts(dist::tls_options const& options);
 // Of both sides of a node with these options. The error is a sentence.
-base::result<expiry, std::string> own_expiry(dist::tls_options const& options);
+base::result<expiry, std::string> own_expiry(dist::tls_options const& options, tls_peers peers);
 
 } // namespace remora::io

@@ -75,6 +75,7 @@ public:
     return found;
   }
 
+  std::string const& name() const { return name_; }
   std::string problem(std::string_view what) const { return fmt::format("the {} {}", name_, what); }
   std::string lacks(std::string_view label) const {
     return problem(
@@ -131,10 +132,16 @@ int give_password(char* into, int size, int /*writing*/, void* password) {
   return static_cast<int>(text.size());
 }
 
+// An alias is never sent, and has no part in verification.
+void set_source(X509* certificate, std::string const& source) {
+  X509_alias_set1(certificate, base::as_bytes(source).data(), static_cast<int>(source.size()));
+}
+
 tls_problem read_certificates(pem_file const& file, std::vector<certificate_ptr>& into) {
   for (pem_block const& block : file.all("CERTIFICATE")) {
     into.emplace_back(PEM_read_bio_X509_AUX(open_block(block).get(), nullptr, give_password, nullptr));
     if (!into.back()) return file.damaged(block);
+    set_source(into.back().get(), "the " + file.name());
   }
   return into.empty() ? tls_problem(file.lacks("CERTIFICATE")) : std::nullopt;
 }
@@ -190,6 +197,7 @@ tls_problem load_authorities(SSL_CTX* context, dist::tls_side const& side, bool 
     auto const* bytes = base::as_bytes(der).data();
     authorities.emplace_back(d2i_X509(nullptr, &bytes, static_cast<long>(der.size())));
     if (!authorities.back()) return "cacerts has a damaged certificate: " + last_openssl_error();
+    set_source(authorities.back().get(), "the option cacerts");
   }
   if (side.cacerts.empty() && !side.cacertfile.empty()) {
     pem_file file("cacertfile", side.cacertfile);
@@ -305,6 +313,12 @@ base::result<tls_context, std::string> make_tls_context(dist::tls_options const&
   ERR_clear_error();
   if (problem) return *problem;
   return context;
+}
+
+std::string source_of(X509* certificate) {
+  int size = 0;
+  auto const* const alias = X509_alias_get0(certificate, &size);
+  return alias == nullptr ? std::string() : std::string(alias, alias + size);
 }
 
 std::string last_openssl_error() {

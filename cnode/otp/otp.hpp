@@ -25,6 +25,7 @@ struct about {
     std::string name{}; // "root certificate CN=ours"
     std::int64_t unix_time = 0;
     bool has_expired = false;
+    std::string source{}; // "the certfile /etc/tls/node.pem"
   };
   std::function<certificate()> own_certificate{};
 };

@@ -10,6 +10,7 @@ cases() ->
      names_of_nodes, plain_dials_tls, tls_dials_plain, stalled_handshakes, new_certificate_under_load,
      large_messages, another_handshake_on_the_way, status_and_end, leaves_at_once, companion_of_a_vm, ciphers, connection_age,
      disconnects_hung_node, first_expiry_of_the_chain, expiry_of_each_role, refusal_names_the_expired,
+     forecast_follows_otp, old_copy_needs_a_vm, start_names_the_expired,
      probes_outlast_expiry, hung_node_fails_despite_expiry, file_behind_a_link, port_closes_unanswered].
 
 -define(EXPIRED, "-startdate 20200101000000Z -enddate 20210101000000Z").
@@ -294,6 +295,96 @@ first_expiry_of_the_chain(Config) ->
     [matches(element(2, command(Config, Tls, [Command, name(Nut)])), "its root certificate CN=root expires in [12] days")
      || Command <- ["status", "doctor"]],
     0 = remora_ct:stop(Nut).
+
+%% Each `old' certificate has expired, and OTP's ssl shows whether that matters.
+forecast_follows_otp(Config) ->
+    [Root, Issuer, Other] = [new_authority(Config, Name) || Name <- ["root", "issuer", "other"]],
+    Leaf = authority:issue(Issuer, "leaf", #{}),
+    Pems = #{root => authority:certify(Root, Root, ""),
+             old_root => authority:certify(Root, Root, ?EXPIRED),
+             issuer => authority:certify(Issuer, Root, ""),
+             old_issuer => authority:certify(Issuer, Root, ?EXPIRED),
+             other => authority:certify(Other, Other, ""),
+             old_other => authority:certify(Other, Other, ?EXPIRED),
+             old_cross => authority:certify(Root, Other, ?EXPIRED)},
+    Named = fun(Names) -> [map_get(Name, Pems) || Name <- Names] end,
+    Files = fun(Sent, Trusted) -> files(Config, Leaf, Named(Sent), Named(Trusted)) end,
+    Doctor = fun(Tls) -> element(2, command(Config, Tls, ["doctor", "nobody@127.0.0.1"])) end,
+    [begin
+         Tls = Files(Sent, Trusted),
+         ?assertEqual({Sent, Trusted, Blamed =:= none}, {Sent, Trusted, otp_accepts(Tls)}),
+         matches(Doctor(Tls), case Blamed of
+                                  none -> "fine TLS files";
+                                  _ -> ["CN=", Blamed, " expired .* \\(in the certfile /"]
+                              end)
+     end || {Sent, Trusted, Blamed} <- [{[issuer, old_root], [root], "root"},
+                                        {[old_root, issuer], [root], "root"},
+                                        {[issuer, old_root, root], [root], "root"},
+                                        {[issuer, root, old_root], [root], "root"},
+                                        {[old_issuer], [issuer, root], "issuer"},
+                                        {[issuer, old_cross], [other, root], "root"},
+                                        {[old_issuer, issuer], [root], none},
+                                        {[issuer, old_issuer], [root], none},
+                                        {[issuer], [old_root, root], none},
+                                        {[issuer, old_root], [old_root, root], none},
+                                        {[issuer, old_cross], [root], none},
+                                        {[issuer, old_cross], [old_other, root], none}]],
+    %% Which of these OTP takes differs from one VM to the next.
+    matches(Doctor(Files([], [issuer, old_issuer, root])),
+            "CN=issuer expired .* \\(in the cacertfile /").
+
+-spec otp_accepts(authority:certificate()) -> boolean().
+otp_accepts(Tls) ->
+    {ok, _} = application:ensure_all_started(ssl),
+    Options = [{log_level, none} | maps:to_list(Tls)],
+    {ok, Listener} = ssl:listen(0, [{ip, {127, 0, 0, 1}} | Options]),
+    {ok, {Address, Port}} = ssl:sockname(Listener),
+    Server = spawn(fun() ->
+                       {ok, Socket} = ssl:transport_accept(Listener),
+                       _ = ssl:handshake(Socket),
+                       timer:sleep(infinity)
+                   end),
+    Checks = [{verify, verify_peer}, {server_name_indication, disable}],
+    Outcome = ssl:connect(Address, Port, Checks ++ Options),
+    exit(Server, kill),
+    ok = ssl:close(Listener),
+    case Outcome of
+        {ok, _} -> true;
+        {error, {tls_alert, _}} -> false
+    end.
+
+%% The peers of a node without a VM may all use OpenSSL, which takes the new root instead.
+old_copy_needs_a_vm(Config) ->
+    Tls = with_old_root(Config, "-days 2"),
+    Old = "its root certificate CN=root expires in [12] days, at \\S+ \\(in the certfile /",
+    [begin
+         Options = #{name => remora_ct:unique("old"), tls => Tls, app_nodes => Vms,
+                     lifeline => false},
+         Node = remora_ct:start_remora(maps:merge(remora_ct:opts(Config), Options)),
+         matches(element(2, command(Config, Tls, ["status", name(Node)])), Status),
+         matches(element(2, command(Config, Tls, ["doctor", name(Node)])), Doctor),
+         0 = remora_ct:stop(Node)
+     end || {Vms, Status, Doctor} <-
+                [{["absent@127.0.0.1"], Old, "wrong certificate its root"},
+                 {[], "expires in (29|30) days", "this command's certificate CN=renewed"}]].
+
+%% The VM refuses the first chain, and the companion the second.
+start_names_the_expired(Config) ->
+    Expired = authority:issue(proplists:get_value(authority, Config), "old", #{more => ?EXPIRED}),
+    [begin
+         Vm = shim_ct:start_vm(Config, "expired", (shim_ct:peer_opts(?MODULE))#{tls => Tls}),
+         {error, {companion, {tls, _, Why}}} = shim_ct:start(Vm),
+         matches(Why, [Which, " expired on 2021-01-01.*in the certfile /"]),
+         remora_ct:stop(Vm)
+     end || {Tls, Which} <- [{with_old_root(Config, ?EXPIRED), "root certificate CN=root"},
+                             {Expired, "certificate CN=old"}]].
+
+-spec with_old_root(ct_suite:ct_config(), string()) -> authority:certificate().
+with_old_root(Config, Dates) ->
+    Root = new_authority(Config, "root"),
+    Leaf = authority:issue(Root, "renewed", #{more => "-days 30"}),
+    files(Config, Leaf, [authority:certify(Root, Root, Dates)],
+          [authority:certify(Root, Root, "-days 40")]).
 
 expiry_of_each_role(Config) ->
     Good = maps:to_list(proplists:get_value(tls, Config)),

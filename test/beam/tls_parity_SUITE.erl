@@ -35,6 +35,7 @@ end_per_group(_, Config) ->
 usual_file(Config) ->
     compare(Config, optfile(Config, ""),
             [{good, yes}, {chained, yes}, {rsa, yes}, {unchained, no}, {foreign, no}, {expired, no}, {self_signed, no},
+             {both_middles, yes},
              {under_leaf, {stricter, "needs basicConstraints"}}, {unknown_critical, no}, {none, no}, {server_only, {callee, yes}},
              {other_host, {stricter, "needs the host in subjectAltName"}}, {{good, [{versions, ['tlsv1.3']}]}, either},
              {{good, only_1_2("ECDHE-ECDSA-AES128-SHA256")}, {stricter, "remora needs ECDHE or DHE with GCM"}}]).

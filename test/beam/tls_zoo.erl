@@ -27,6 +27,11 @@ make(Dir) ->
              {"under_revoked", "bad_middle", [?HERE], #{chain => true}}, {"without_list", "silent_middle", [?HERE], #{chain => true}},
              {"under_other_middle", "other_middle", [?HERE], #{chain => true}}, {"under_leaf", "no_authority", [?HERE], #{chain => true}}]],
     run(Dir, "cat root.pem middle.pem bad_middle.pem silent_middle.pem other_middle.pem self_signed.pem > bundle.pem"),
+    run(Dir, ["printf '%s\\n' ", lists:join(" ", ?CA), " > extensions"
+              " && openssl req -new -key middle.key -subj /CN=middle | openssl x509 -req -days -1"
+              " -extfile extensions -CA root.pem -CAkey root.key -out old_middle.pem"
+              " && cat unchained.pem old_middle.pem middle.pem > both_middles.pem"
+              " && cp unchained.key both_middles.key"]),
     run(Dir, "openssl pkey -in node.key -aes256 -passout pass:sesame -out encrypted.key"),
     run(Dir, "openssl genpkey -genparam -algorithm DH -pkeyopt group:ffdhe2048 -out dh.pem"),
     [revoke(Dir, Issuer, Names) || {Issuer, Names} <- [{"root", ["revoked", "bad_middle"]}, {"middle", []}, {"bad_middle", []}]],

@@ -16,6 +16,7 @@
 -type der() :: binary().
 
 -define(CHAIN_MAX, 32). % Ordering a chain takes quadratic time.
+-define(CHOICES_MAX, 16). % As in ssl_certificate:extraneous_chains/1.
 -define(DEFAULT_DEPTH, 10).
 -define(SHOWN_BYTES, 1_000).
 
@@ -61,11 +62,11 @@ verify(#{chain := Chain}, _Options) when length(Chain) > ?CHAIN_MAX ->
 verify(#{chain := [Own | Sent] = Chain} = Peer, Options) ->
     _ = [public_key:pkix_decode_cert(Certificate, otp) || Certificate <- Chain], % Unused ones count too.
     Authorities = authorities(Options),
-    Path = climb([Own], Sent, Authorities),
+    Paths = [climb([Own], Issuers, Authorities) || Issuers <- [Sent | choices(Sent)]],
     Checks = [{max_path_length, maps:get(depth, Options, ?DEFAULT_DEPTH)}, {verify_fun, verify_fun(Peer, Options)}
               | maps:get(cert_policy_opts, Options, [])],
     Results = [public_key:pkix_path_validation(Anchor, Below, Checks)
-               || {Anchor, Below} <- anchored(Path, Authorities, Options)],
+               || Path <- Paths, {Anchor, Below} <- anchored(Path, Authorities, Options)],
     case lists:keymember(ok, 1, Results) of
         true -> ok;
         false -> refuse(element(2, hd(Results)))
@@ -78,6 +79,17 @@ authorities(#{cacertfile := File}) ->
         {error, Reason} -> refuse({cacertfile, Reason})
     end;
 authorities(#{}) -> [].
+
+%% If the peer has sent several certificates of one subject, such as an old and a renewed one, ssl
+%% tries each of them.
+-spec choices([der()]) -> [[der()]].
+choices(Sent) ->
+    Subject = fun(Certificate) -> element(2, public_key:pkix_subject_id(Certificate)) end,
+    Choose = fun(_Subject, Copies, Choices) ->
+                 lists:sublist([[One | Rest] || Rest <- Choices, One <- Copies], ?CHOICES_MAX)
+             end,
+    All = maps:fold(Choose, [[]], maps:groups_from_list(Subject, Sent)),
+    [Choice || Choice <- All, length(Choice) < length(Sent)].
 
 %% Puts issuers in front for as long as there is one. Like ssl, it prefers those that the peer sent, and takes one of them
 %% by its name alone.
