@@ -122,13 +122,14 @@ void tls::warn_of_end() {
 
 std::string tls::explain_alert(std::string why, bool is_server) const {
   auto const& own = is_server ? now_used_.of_server : now_used_.of_client;
-  if (!own.has_passed()) return why;
   // A native peer accepts some chains that have expired for a VM, and may have another reason.
   bool const is_cause = now_used_.first.has_passed() || why.find("expired") != std::string::npos;
-  if (why.starts_with(dist::refused_by_peer) && is_cause)
+  if (why.starts_with(dist::refused_by_peer) && own.has_passed() && is_cause)
     return fmt::format("{}; this node's {}", why, own.describe());
-  if (why.ends_with(expiry{own.at, own.certificate}.describe()))
-    return fmt::format("{}; this node has it too, in {}", why, own.source);
+  // A peer with the same files, such as this node's VM, shows the certificate of the other role.
+  auto const& shared = is_server ? now_used_.of_client : now_used_.of_server;
+  if (shared.has_passed() && why.ends_with(expiry{shared.at, shared.certificate}.describe()))
+    return fmt::format("{}; this node has it too, in {}", why, shared.source);
   return why;
 }
 

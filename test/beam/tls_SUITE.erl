@@ -10,7 +10,7 @@ cases() ->
      names_of_nodes, plain_dials_tls, tls_dials_plain, stalled_handshakes, new_certificate_under_load,
      large_messages, another_handshake_on_the_way, status_and_end, leaves_at_once, companion_of_a_vm, ciphers, connection_age,
      disconnects_hung_node, first_expiry_of_the_chain, expiry_of_each_role, refusal_names_the_expired,
-     forecast_follows_otp, old_copy_needs_a_vm, start_names_the_expired,
+     forecast_follows_otp, old_copy_needs_a_vm,
      probes_outlast_expiry, hung_node_fails_despite_expiry, file_behind_a_link, port_closes_unanswered].
 
 -define(EXPIRED, "-startdate 20200101000000Z -enddate 20210101000000Z").
@@ -355,7 +355,10 @@ otp_accepts(Tls) ->
 
 %% The peers of a node without a VM may all use OpenSSL, which takes the new root instead.
 old_copy_needs_a_vm(Config) ->
-    Tls = with_old_root(Config, "-days 2"),
+    Root = new_authority(Config, "root"),
+    Tls = files(Config, authority:issue(Root, "renewed", #{}),
+                [authority:certify(Root, Root, "-days 2")],
+                [authority:certify(Root, Root, "-days 40")]),
     Old = "its root certificate CN=root expires in [12] days, at \\S+ \\(in the certfile /",
     [begin
          Options = #{name => remora_ct:unique("old"), tls => Tls, app_nodes => Vms,
@@ -367,24 +370,6 @@ old_copy_needs_a_vm(Config) ->
      end || {Vms, Status, Doctor} <-
                 [{["absent@127.0.0.1"], Old, "wrong certificate its root"},
                  {[], "expires in (29|30) days", "this command's certificate CN=renewed"}]].
-
-%% The VM refuses the first chain, and the companion the second.
-start_names_the_expired(Config) ->
-    Expired = authority:issue(proplists:get_value(authority, Config), "old", #{more => ?EXPIRED}),
-    [begin
-         Vm = shim_ct:start_vm(Config, "expired", (shim_ct:peer_opts(?MODULE))#{tls => Tls}),
-         {error, {companion, {tls, _, Why}}} = shim_ct:start(Vm),
-         matches(Why, [Which, " expired on 2021-01-01.*in the certfile /"]),
-         remora_ct:stop(Vm)
-     end || {Tls, Which} <- [{with_old_root(Config, ?EXPIRED), "root certificate CN=root"},
-                             {Expired, "certificate CN=old"}]].
-
--spec with_old_root(ct_suite:ct_config(), string()) -> authority:certificate().
-with_old_root(Config, Dates) ->
-    Root = new_authority(Config, "root"),
-    Leaf = authority:issue(Root, "renewed", #{more => "-days 30"}),
-    files(Config, Leaf, [authority:certify(Root, Root, Dates)],
-          [authority:certify(Root, Root, "-days 40")]).
 
 expiry_of_each_role(Config) ->
     Good = maps:to_list(proplists:get_value(tls, Config)),

@@ -17,6 +17,7 @@ cases() ->
     [usual_file, repeated_options, flags, intermediates_are_no_anchors, depth, revoked_peers, revoked_chains, revoked_if_known,
      cipher_names, cipher_maps, curves, signatures, certs_keys, evaluated_file, any_host, fixed_host, no_verification,
      renegotiation, unknown_options_are_named, files_are_explained, certificate_is_no_cookie,
+     start_names_the_expired,
      variants, offered_signatures, allowed_hosts, functions_of_the_vm, hanging_vm, commands].
 
 init_per_group(Group, Config) ->
@@ -163,6 +164,18 @@ certificate_is_no_cookie(Config) ->
          Text = start_error(Config, optfile(Config, ["{certfile, \"@/", Name, ".pem\"}, {keyfile, \"@/", Name, ".key\"}"])),
          ?assertMatch({Text, {match, _}}, {Text, re:run(Text, "^The TLS connection .* failed: handshake")})
      end || Name <- ["foreign", "expired", "other_host", "server_only"]].
+
+%% The VM refuses the server's certificate, and the companion the client's.
+start_names_the_expired(Config) ->
+    Usual = lists:join(", ", usual()),
+    Expired = "{certfile, \"@/expired.pem\"}, {keyfile, \"@/expired.key\"}, "
+              "{cacertfile, \"@/root.pem\"}, {verify, verify_peer}",
+    Named = "certificate CN=expired expired on .*in the certfile \\S+/expired.pem",
+    [begin
+         Sides = ["[{server, [", Server, "]}, {client, [", Client, "]}]."],
+         Text = start_error(Config, file(Config, Sides)),
+         ?assertMatch({match, _}, re:run(Text, Named), Text)
+     end || {Server, Client} <- [{Expired, Usual}, {Usual, Expired}]].
 
 variants(Config) ->
     ct:timetrap({minutes, 10}), % This covers making the certificates.
