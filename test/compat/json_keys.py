@@ -4,7 +4,8 @@ import re
 import sys
 
 # The first three are values. The others need TLS or hidden peers, and tls_SUITE and hidden_SUITE check them.
-ELSEWHERE = {"up", "dialling", "awaited", "certificate", "certificate_until", "days_left", "expired", "sees_hidden"}
+ELSEWHERE = {"up", "dialling", "awaited", "certificate", "certificate_source", "certificate_until", "days_left",
+             "expired", "sees_hidden"}
 
 
 def keys_in(value):
