@@ -1,17 +1,18 @@
 %% How an old release rewrites a state whose optional field `new' it does not know.
 -module(durable_fields_suite).
 
--export([inner_records_keep_unknown_fields_while_unchanged/1, carrying_changes_nothing_that_is_known/1]).
+-export([list_elements_keep_unknown_fields_while_unchanged/1, carrying_changes_nothing_that_is_known/1]).
 
 -define(NEW, {'$optional', #{<<"new">> => 1}}).
 
--spec inner_records_keep_unknown_fields_while_unchanged(Store :: term()) -> true.
-inner_records_keep_unknown_fields_while_unchanged(_Store) ->
+-spec list_elements_keep_unknown_fields_while_unchanged(Store :: term()) -> true.
+list_elements_keep_unknown_fields_while_unchanged(_Store) ->
     State = fun(One, Many) -> {<<"lot">>, 2, {lot, One, Many, #{key => Many}, ?NEW}} end,
     Stored = State({bid, 1, ?NEW}, [{bid, 2, ?NEW}, {bid, 3, ?NEW}]),
     Gives = fun(Next) -> remora_durable_fields:carry(Stored, known(Stored), known(Next)) =:= Next end,
     true = Gives(State({bid, 1, ?NEW}, [{bid, 4}, {bid, 3, ?NEW}])),
-    true = Gives(State({bid, 5}, [{bid, 2}, {bid, 2, ?NEW}])).
+    true = Gives(State({bid, 5, ?NEW}, [{bid, 2}, {bid, 2, ?NEW}])),
+    true = Gives(State({offer, 5}, [])).
 
 -spec carrying_changes_nothing_that_is_known(Store :: term()) -> ok.
 carrying_changes_nothing_that_is_known(_Store) ->
@@ -20,6 +21,7 @@ carrying_changes_nothing_that_is_known(_Store) ->
                           {Stored, New} = {term(3), known(term(3))},
                           Known = known(Stored),
                           New = known(remora_durable_fields:carry(Stored, Known, New)),
+                          Stored = remora_durable_fields:adopt(Stored, Known),
                           Stored = remora_durable_fields:carry(Stored, Known, Known),
                           true = (remora_durable_fields:unknown(Stored, Known) =:= []) =:= (Stored =:= Known)
                   end, lists:seq(1, 20_000)).

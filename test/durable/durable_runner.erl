@@ -5,6 +5,9 @@
 
 -export([start/0, migrate/0, query_function/0, store/1, url/0, read_sample/1, record_result/3]).
 
+-define(ON_EVERY_STORE, [durable_suite, durable_types_suite,
+                         durable_rollback_suite, durable_sends_suite]).
+
 -spec start() -> no_return().
 start() ->
     [Store | Names] = init:get_plain_arguments(),
@@ -16,14 +19,14 @@ start() ->
     halt(min(Failed, 1)).
 
 cases("memory") ->
-    cases([durable_suite, durable_types_suite, durable_sends_suite, durable_memory_suite,
-           durable_fields_suite, durable_core_suite, durable_flow_suite, durable_wire_suite],
+    cases(?ON_EVERY_STORE ++ [durable_memory_suite, durable_fields_suite, durable_core_suite,
+                              durable_flow_suite, durable_wire_suite],
           fun remora@durable:memory/0);
 cases("postgres") ->
     Query = query_function(),
     %% Every other case needs the migration, so this one cannot be left out.
     durable_migration:run(Query, fun migrate/0),
-    cases([durable_suite, durable_types_suite, durable_sends_suite], fun() -> store(emptied(Query)) end)
+    cases(?ON_EVERY_STORE, fun() -> store(emptied(Query)) end)
         ++ cases([durable_postgres_suite, durable_operations_suite, durable_backlog_suite,
                   durable_samples_suite | drivers()],
                  fun() -> emptied(Query) end);

@@ -625,7 +625,8 @@ fn apply(
 ) -> Result(Batch(state), Refusal) {
   let commands = pass.rules.command
   case change {
-    Save(new) -> Ok(Batch(..batch, state: state.set(batch.state, new)))
+    Save(new) ->
+      Ok(Batch(..batch, state: state.set(batch.state, new, pass.rules.state)))
     SetTimer(name:, due:, command:) -> {
       use encoded <- or_fail(value.encode(value.Command, commands, command))
       use timers <- or_fail(timers.set(batch.timers, name, due, encoded))
@@ -680,7 +681,7 @@ fn seal(
       add(
         sealed,
         Log(
-          "a changed record lost fields that this release does not know: "
+          "a replaced or removed record lost fields that this release does not know: "
           <> string.join(labels, ", "),
         ),
       )

@@ -1,5 +1,6 @@
 //// An entity's state, with the fields in it that only another release knows.
 
+import gleam/bool
 import gleam/dynamic.{type Dynamic}
 import gleam/list
 import gleam/option.{type Option, None, Some}
@@ -13,19 +14,32 @@ pub type State(a) {
   Initial
   /// An outdated state is stored in another form than this release writes. So it
   /// differs from the same value once that is saved, and is then written again.
-  Saved(value: a, foreign: Option(Foreign), is_outdated: Bool)
+  Saved(value: a, foreign: Option(Foreign(a)), is_outdated: Bool)
 }
 
-/// The stored term, the part of it that this release knows, and the labels of
-/// the rest.
-pub opaque type Foreign {
-  Foreign(stored: Term, known: Dynamic, labels: List(String))
+/// A value, its term with the foreign fields, and the part of that term that this
+/// release knows. The labels are those of the foreign fields in the store.
+pub opaque type Foreign(a) {
+  Foreign(value: a, full: Term, known: Dynamic, labels: List(String))
 }
 
-pub fn set(state: State(a), value: a) -> State(a) {
-  case state {
-    Initial -> Saved(value:, foreign: None, is_outdated: False)
-    Saved(foreign:, ..) -> Saved(value:, foreign:, is_outdated: False)
+pub fn set(state: State(a), value: a, codec: Codec(a)) -> State(a) {
+  let foreign = case state {
+    Initial -> None
+    Saved(previous, foreign, ..) ->
+      option.map(foreign, follow(_, previous, codec))
+  }
+  Saved(value:, foreign:, is_outdated: False)
+}
+
+// Only a batch's last state is stored, but an earlier one may have removed a record.
+// Its successor must not inherit from it.
+fn follow(foreign: Foreign(a), state: a, codec: Codec(a)) -> Foreign(a) {
+  use <- bool.guard(state == foreign.value, foreign)
+  case value.to_term(value.State, codec, state) {
+    Ok(known) ->
+      Foreign(state, merge(foreign, known), known.value, foreign.labels)
+    Error(_) -> foreign
   }
 }
 
@@ -39,7 +53,13 @@ pub fn decode(
       use stored <- result.try(value.unpack(value.State, encoded))
       use state <- result.try(value.from_term(value.State, codec, stored))
       use known <- result.map(value.to_term(value.State, codec, state))
-      Saved(state, compare(stored, known), is_outdated: stored != known)
+      let foreign = {
+        use found <- option.map(compare(state, stored, known))
+        let #(term, layouts) =
+          rearrange(stored.value, stored.layouts, known.layouts)
+        Foreign(..found, full: Term(adopt(term, known.value), layouts))
+      }
+      Saved(state, foreign, is_outdated: stored != known)
     }
   }
 }
@@ -60,8 +80,8 @@ pub fn encode(
         value.from_term(value.State, codec, term) == Ok(state)
       }
       use encoded <- result.map(value.pack(value.State, stored))
-      let saved = Saved(state, compare(stored, known), is_outdated: False)
-      #(saved, store.Put(encoded))
+      let foreign = compare(state, stored, known)
+      #(Saved(state, foreign, is_outdated: False), store.Put(encoded))
     }
   }
 }
@@ -80,15 +100,13 @@ pub fn dropped_fields(before: State(a), after: State(a)) -> List(String) {
 // Parts of an older version of the type may not fit into the new one.
 fn with_foreign(
   known: Term,
-  foreign: Option(Foreign),
+  foreign: Option(Foreign(a)),
   reads_the_same: fn(Term) -> Bool,
 ) -> Term {
   case foreign {
     None -> known
     Some(old) -> {
-      let #(stored, layouts) =
-        rearrange(old.stored.value, old.stored.layouts, known.layouts)
-      let merged = Term(carry(stored, old.known, known.value), layouts)
+      let merged = merge(old, known)
       case reads_the_same(merged) {
         True -> merged
         False -> known
@@ -97,10 +115,16 @@ fn with_foreign(
   }
 }
 
-fn compare(stored: Term, known: Term) -> Option(Foreign) {
+fn merge(old: Foreign(a), known: Term) -> Term {
+  let #(full, layouts) =
+    rearrange(old.full.value, old.full.layouts, known.layouts)
+  Term(carry(full, old.known, known.value), layouts)
+}
+
+fn compare(value: a, stored: Term, known: Term) -> Option(Foreign(a)) {
   case unknown(stored.value, known.value) {
     [] -> None
-    labels -> Some(Foreign(stored:, known: known.value, labels:))
+    labels -> Some(Foreign(value:, full: stored, known: known.value, labels:))
   }
 }
 
@@ -114,8 +138,11 @@ fn rearrange(
   present: List(Layout),
 ) -> #(Dynamic, List(Layout))
 
+@external(erlang, "remora_durable_fields", "adopt")
+fn adopt(stored: Dynamic, known: Dynamic) -> Dynamic
+
 @external(erlang, "remora_durable_fields", "carry")
-fn carry(stored: Dynamic, known: Dynamic, new: Dynamic) -> Dynamic
+fn carry(full: Dynamic, known: Dynamic, new: Dynamic) -> Dynamic
 
 @external(erlang, "lists", "subtract")
 fn subtract(from: List(a), each: List(a)) -> List(a)
