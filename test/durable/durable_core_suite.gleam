@@ -142,7 +142,7 @@ pub fn only_its_answers_make_a_key_take_no_more_sends(_store: durable.Store) {
     batch.load(version, store.Contents(None, None, None), codec.int)
   let calls = {
     use to <- list.map(numbers(1, 600))
-    protocol.Handle(protocol.Command(new_id(), 1, number(to), False))
+    protocol.Handle(protocol.Command(new_id(), 1, number(to), False, <<>>))
   }
   let sends =
     list.map(numbers(601, 1200), fn(to) {
@@ -185,7 +185,7 @@ fn disturb(world: World) -> World {
       let note = Note(new_id(), "caller", key, [pick(keys), pick(keys)])
       let bytes = value.term_to_bytes(note)
       run(world, key, [
-        protocol.Handle(protocol.Command(note.id, 1000, bytes, False)),
+        protocol.Handle(protocol.Command(note.id, 1000, bytes, False, <<>>)),
       ])
     }
   }

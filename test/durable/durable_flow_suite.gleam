@@ -360,7 +360,7 @@ fn call_while_accepted(
 
 fn call_with(world: World, key: Address, routes: List(List(Address))) -> World {
   let bytes = value.term_to_bytes(Note(routes, ""))
-  let task = protocol.Handle(protocol.Command(new_id(), 1, bytes, False))
+  let task = protocol.Handle(protocol.Command(new_id(), 1, bytes, False, <<>>))
   let #(world, batch) = run(world, key, [task])
   case batch.answer_to(batch, task) {
     Ok(Ok(_)) -> world

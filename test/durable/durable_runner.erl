@@ -5,7 +5,7 @@
 
 -export([start/0, migrate/0, query_function/0, store/1, url/0, read_sample/1, record_result/3]).
 
--define(ON_EVERY_STORE, [durable_suite, durable_types_suite,
+-define(ON_EVERY_STORE, [durable_suite, durable_ids_suite, durable_types_suite,
                          durable_rollback_suite, durable_sends_suite]).
 
 -spec start() -> no_return().

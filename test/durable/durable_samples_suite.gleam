@@ -64,6 +64,8 @@ fn assert_is_whole(key: String) -> Nil {
     durable.call_with_id(kind("samples"), key, id, patience, Deposit(10))
   }
   assert deposit("deposit") == Ok(Account(debt: 0, balance: 10))
+  // These rows have no digest, so any command counts as a retry.
+  assert deposit("loan") == Ok(Account(debt: 7, balance: 10))
   assert deposit("new") == Ok(Account(debt: 7, balance: 20))
 }
 

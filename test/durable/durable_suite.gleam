@@ -202,10 +202,11 @@ pub fn a_timer_that_panics_is_tried_again(store: Store) {
 
 pub fn a_deletion_removes_state_and_timers_but_not_ids(store: Store) {
   use <- running(store)
-  assert once("a", "1", [Append("x"), After("t", patience, [])]) == Ok("x")
+  let first = [Append("x"), After("t", patience, [])]
+  assert once("a", "1", first) == Ok("x")
   assert call("a", [Delete]) == Ok("x")
   await(fn() { entity.lookup(support.entities(), "a") == Ok(None) })
-  assert once("a", "1", [Append("x")]) == Ok("x")
+  assert once("a", "1", first) == Ok("x")
   assert durable.inspect("notes", "a") == Ok("no state is saved")
   assert call("a", [Append("y")]) == Ok("y")
 }

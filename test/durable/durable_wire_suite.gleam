@@ -9,8 +9,7 @@ import remora/codec.{type Codec}
 import remora/durable
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{
-  type Address, type Command, type Outcome, type Send, Attempt, Command, Outcome,
-  Send, Sender,
+  type Address, type Outcome, type Send, Attempt, Outcome, Send, Sender,
 }
 import remora/durable/internal/store
 import remora/durable/internal/value
@@ -23,6 +22,10 @@ type Request {
     caller: Int,
     task: Option(Task),
   )
+}
+
+type Command {
+  Command(id: BitArray, retention: Int, bytes: BitArray, is_query: Bool)
 }
 
 type Task {
@@ -79,9 +82,13 @@ pub fn requests_pass_between_the_releases(_store: durable.Store) {
   ])
   let old = Request(command, 5, 7, old_task)
   let assert Ok(new) = read_request(codec.to_term(old_codec(), old), Ok)
-  assert #(new.command, new.patience, new.task) == #(command, 5, task)
+  let with_digest = fn(digest) {
+    use Command(id:, retention:, bytes:, is_query:) <- option.map(command)
+    protocol.Command(id:, retention:, bytes:, is_query:, digest:)
+  }
+  assert #(new.command, new.patience, new.task) == #(with_digest(<<>>), 5, task)
   let senders = [Sender(address, 1, Some(<<4>>), 5)]
-  let joined = protocol.Request(..new, senders:)
+  let joined = protocol.Request(..new, command: with_digest(<<6>>), senders:)
   assert codec.from_term(old_codec(), write_request(joined, 7)) == Ok(old)
   assert read_request(write_request(joined, 7), Ok) == Ok(joined)
 }

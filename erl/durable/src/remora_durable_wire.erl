@@ -30,8 +30,12 @@ write_senders(Senders, Optional) ->
 
 write_command(none) ->
     none;
-write_command({some, {command, Id, Retention, Bytes, IsQuery}}) ->
-    {some, {command, Id, Retention, Bytes, {?OPTIONAL, #{<<"is_query">> => IsQuery}}}}.
+write_command({some, {command, Id, Retention, Bytes, IsQuery, Digest}}) ->
+    Optional = write_digest(Digest, #{<<"is_query">> => IsQuery}),
+    {some, {command, Id, Retention, Bytes, {?OPTIONAL, Optional}}}.
+
+write_digest(<<>>, Optional) -> Optional;
+write_digest(Digest, Optional) -> Optional#{<<"digest">> => Digest}.
 
 -spec read_request(term(), fun((term()) -> {ok | error, term()})) -> {ok, tuple()} | {error, nil}.
 read_request(Term, ReadCaller) ->
@@ -61,7 +65,8 @@ command(none) ->
 command({some, Command}) ->
     {{command, Id, Retention, Bytes}, Optional} = split(Command),
     IsQuery = boolean(maps:get(<<"is_query">>, Optional, false)),
-    {some, {command, bytes(Id), integer(Retention), bytes(Bytes), IsQuery}}.
+    Digest = bytes(maps:get(<<"digest">>, Optional, <<>>)),
+    {some, {command, bytes(Id), integer(Retention), bytes(Bytes), IsQuery, Digest}}.
 
 task(#{<<"is_take_over">> := true}) ->
     {some, take_over};

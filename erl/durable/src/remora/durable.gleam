@@ -49,6 +49,7 @@ import remora/codec.{type Codec}
 import remora/durable/internal/batch
 import remora/durable/internal/clock
 import remora/durable/internal/delivery
+import remora/durable/internal/digest
 import remora/durable/internal/driver
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/host
@@ -104,6 +105,7 @@ pub opaque type Store {
 /// - `"panicked"`: the handler or the initial state panicked.
 /// - `"bad_state"`, `"bad_command"`, `"bad_reply"`: its codec failed.
 /// - `"bad_id"`, `"too_large"`: a limit is exceeded.
+/// - `"id_reused"`: the id belongs to another command, which was applied.
 /// - `"not_read_only"`: the step of a `query` did more than reply.
 pub type CallError {
   /// This call has changed nothing, and never will. That says nothing about an
@@ -370,16 +372,7 @@ pub fn call(
   waiting milliseconds: Int,
   sending command: command,
 ) -> Result(reply, CallError) {
-  request(
-    kind,
-    key,
-    new_id(),
-    own_id_retention,
-    milliseconds,
-    command,
-    is_query: False,
-  )
-  |> result.map_error(to_error(kind.name, key, _))
+  request_with_own_id(kind, key, milliseconds, command, is_query: False)
 }
 
 /// As `call`, for a command whose step only replies. It stores no reply, and
@@ -391,21 +384,12 @@ pub fn query(
   waiting milliseconds: Int,
   sending command: command,
 ) -> Result(reply, CallError) {
-  request(
-    kind,
-    key,
-    new_id(),
-    own_id_retention,
-    milliseconds,
-    command,
-    is_query: True,
-  )
-  |> result.map_error(to_error(kind.name, key, _))
+  request_with_own_id(kind, key, milliseconds, command, is_query: True)
 }
 
 /// As `call`, with an id of 1 to 255 bytes that makes it safe to repeat. While
-/// the key keeps the id, each call with it gets the first reply and changes
-/// nothing, whatever its command is.
+/// the key keeps the id, a call with it changes nothing. It gets the first reply
+/// if its command is the same, and otherwise fails with `"id_reused"`.
 pub fn call_with_id(
   kind: Kind(state, command, reply),
   key key: String,
@@ -413,42 +397,47 @@ pub fn call_with_id(
   waiting milliseconds: Int,
   sending command: command,
 ) -> Result(reply, CallError) {
-  case
-    id != "" && bit_array.byte_size(bit_array.from_string(id)) <= id_bytes_max
+  let id = bit_array.from_string(id)
   {
-    True ->
-      request(
-        kind,
-        key,
-        <<id:utf8>>,
-        kind.id_retention,
-        milliseconds,
-        command,
-        is_query: False,
-      )
-    False -> Error(failure.lasting("bad_id", "an id must have 1 to 255 bytes"))
+    use <- bool.guard(
+      id == <<>> || bit_array.byte_size(id) > id_bytes_max,
+      Error(failure.lasting("bad_id", "an id must have 1 to 255 bytes")),
+    )
+    use Nil <- result.try(check_retention(kind.id_retention))
+    use #(value.Encoded(bytes:, ..), digest) <- result.try(
+      value.encode_with_digest(kind.command, command),
+    )
+    protocol.Command(id, kind.id_retention, bytes, is_query: False, digest:)
+    |> request(kind, key, milliseconds, _)
   }
+  |> result.map_error(to_error(kind.name, key, _))
+}
+
+fn request_with_own_id(
+  kind: Kind(state, command, reply),
+  key: String,
+  timeout: Int,
+  command: command,
+  is_query is_query: Bool,
+) -> Result(reply, CallError) {
+  value.encode(value.Command, kind.command, command)
+  |> result.try(fn(encoded) {
+    let #(id, bytes) = #(new_id(), encoded.bytes)
+    protocol.Command(id, own_id_retention, bytes, is_query, digest.unknown)
+    |> request(kind, key, timeout, _)
+  })
   |> result.map_error(to_error(kind.name, key, _))
 }
 
 fn request(
   kind: Kind(state, command, reply),
   key: String,
-  id: BitArray,
-  retention: Int,
   timeout: Int,
-  command: command,
-  is_query is_query: Bool,
+  command: protocol.Command,
 ) -> Result(reply, Failure) {
-  use Nil <- result.try(check_retention(retention))
-  use value.Encoded(bytes:, ..) <- result.try(value.encode(
-    value.Command,
-    kind.command,
-    command,
-  ))
   let timeout = int.clamp(timeout, 0, year)
-  let task =
-    protocol.Handle(protocol.Command(id, retention + timeout, bytes, is_query))
+  let retention = command.retention + timeout
+  let task = protocol.Handle(protocol.Command(..command, retention:))
   use reply <- result.try(protocol.call(kind.route, key, task, timeout))
   value.decode(value.Reply, kind.reply, value.message(reply))
   |> result.map_error(failure.uncertain)

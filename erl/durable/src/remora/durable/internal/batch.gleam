@@ -4,7 +4,8 @@
 //// It treats every id as new. The store refuses a write with an id that it
 //// knows, and the batch then runs again without that command. So no id is kept in
 //// memory, and a new command needs one round trip. The same goes for a send whose
-//// ticket is spent.
+//// ticket is spent. Of commands that share an id but not a digest, a batch takes only
+//// the first, so the others meet whatever it has stored.
 ////
 //// A step whose sends exceed a limit changes nothing. It waits if the queues in its
 //// way are moving, and fails otherwise.
@@ -18,6 +19,7 @@ import gleam/option.{type Option, None, Some}
 import gleam/result
 import gleam/string
 import remora/codec.{type Codec}
+import remora/durable/internal/digest.{type Digest}
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/outbox.{type Outbox}
 import remora/durable/internal/protocol.{
@@ -90,6 +92,8 @@ pub type Batch(state) {
     is_crowded: Bool,
     tickets: store.Tickets,
     answers: Dict(BitArray, Answer),
+    /// Only the answered commands that have a digest are here.
+    digests: Dict(BitArray, Digest),
     receipts: List(store.Receipt),
     reply_bytes: Int,
     /// The latest comes first.
@@ -163,6 +167,7 @@ pub fn run(
       is_crowded: False,
       tickets: store.Tickets([], [], []),
       answers: dict.new(),
+      digests: dict.new(),
       receipts: [],
       reply_bytes: 0,
       effects: [],
@@ -193,11 +198,22 @@ pub fn run(
   |> dispatch(now)
 }
 
-/// It fails for a task that the batch had no room or time for.
+/// It fails for a task that the batch has left for the next one.
 pub fn answer_to(batch: Batch(state), task: Task) -> Result(Answer, Nil) {
+  use <- bool.guard(is_id_taken(batch, task), Error(Nil))
   case answer_id(task) {
     Some(id) -> dict.get(batch.answers, id)
     None -> Ok(Ok(<<>>))
+  }
+}
+
+fn is_id_taken(batch: Batch(state), task: Task) -> Bool {
+  case task {
+    protocol.Handle(command) | protocol.Resume(command:, ..) ->
+      dict.has_key(batch.answers, command.id)
+      && result.unwrap(dict.get(batch.digests, command.id), digest.unknown)
+      != command.digest
+    _ -> False
   }
 }
 
@@ -386,7 +402,7 @@ fn answer_all(
   case tasks {
     [] -> batch
     [task, ..rest] -> {
-      let is_skipped = must_wait(batch, task)
+      let is_skipped = must_wait(batch, task) || is_id_taken(batch, task)
       let batch = case task, answer_to(batch, task) {
         _, _ if is_skipped -> batch
         protocol.Handle(command), Error(Nil)
@@ -530,13 +546,20 @@ fn record(
   command: Command,
   reply: Result(Encoded, Failure),
 ) -> Batch(state) {
-  let receipt =
-    store.Receipt(command.id, option.from_result(reply), command.retention)
+  let stored = {
+    use value.Encoded(bytes:, labels:) <- option.map(option.from_result(reply))
+    value.Encoded(bytes:, labels: digest.attach(labels, command.digest))
+  }
+  let receipt = store.Receipt(command.id, stored, command.retention)
   let answer = result.map(reply, fn(encoded) { encoded.bytes })
   let size = bit_array.byte_size(result.unwrap(answer, <<>>))
   Batch(
     ..batch,
     answers: dict.insert(batch.answers, command.id, answer),
+    digests: case command.digest == digest.unknown {
+      True -> batch.digests
+      False -> dict.insert(batch.digests, command.id, command.digest)
+    },
     receipts: case command.is_query {
       True -> batch.receipts
       False -> [receipt, ..batch.receipts]

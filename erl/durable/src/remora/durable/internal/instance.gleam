@@ -30,6 +30,7 @@ import remora/durable/internal/census
 import remora/durable/internal/combiner
 import remora/durable/internal/courier
 import remora/durable/internal/delivery
+import remora/durable/internal/digest
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/handover
 import remora/durable/internal/outbox
@@ -554,18 +555,33 @@ fn answer_repeats(
   replies: Dict(BitArray, Encoded),
 ) -> List(Call) {
   use others, call <- list.fold(list.reverse(calls), [])
-  case option.map(call.request.command, fn(it) { dict.get(replies, it.id) }) {
-    Some(Ok(stored)) -> {
-      value.to_message(value.Reply, instance.rules.reply, stored)
-      |> result.map_error(fn(failure) {
-        report_failure(instance, "a repeated call failed: " <> failure.detail)
-        failure.uncertain(failure)
-      })
-      |> reply(call, _)
+  let answer = {
+    use command <- result.try(option.to_result(call.request.command, Nil))
+    use stored <- result.map(dict.get(replies, command.id))
+    answer_repeat(instance, command, stored)
+  }
+  case answer {
+    Ok(answer) -> {
+      reply(call, answer)
       others
     }
-    _ -> [call, ..others]
+    Error(Nil) -> [call, ..others]
   }
+}
+
+fn answer_repeat(
+  instance: Instance(s, c, r),
+  command: protocol.Command,
+  stored: Encoded,
+) -> protocol.Answer {
+  let #(labels, first) = digest.detach(stored.labels)
+  use <- bool.guard(digest.conflict(first, command.digest), Error(id_reused()))
+  value.Encoded(..stored, labels:)
+  |> value.to_message(value.Reply, instance.rules.reply, _)
+  |> result.map_error(fn(failure) {
+    report_failure(instance, "a repeated call failed: " <> failure.detail)
+    failure.uncertain(failure)
+  })
 }
 
 fn finish(
@@ -654,6 +670,11 @@ fn about(instance: Instance(s, c, r), text: String) -> String {
 fn shed(instance: Instance(s, c, r), calls: List(Call)) -> Nil {
   report.expired(instance.host.kind, instance.claim.key, list.length(calls))
   fail(calls, failure.overloaded())
+}
+
+fn id_reused() -> Failure {
+  "the id belongs to another command, which was applied"
+  |> failure.lasting("id_reused", _)
 }
 
 fn conflict() -> Failure {

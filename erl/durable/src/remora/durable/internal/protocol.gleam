@@ -10,6 +10,7 @@ import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
 import remora/codec.{type Codec}
+import remora/durable/internal/digest.{type Digest}
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/store
 import remora/durable/internal/system
@@ -67,7 +68,13 @@ pub type Attempt {
 }
 
 pub type Command {
-  Command(id: BitArray, retention: Int, bytes: BitArray, is_query: Bool)
+  Command(
+    id: BitArray,
+    retention: Int,
+    bytes: BitArray,
+    is_query: Bool,
+    digest: Digest,
+  )
 }
 
 /// A kind and a key.

@@ -7,6 +7,7 @@ import gleam/dynamic.{type Dynamic}
 import gleam/result
 import gleam/string
 import remora/codec.{type Codec}
+import remora/durable/internal/digest.{type Digest}
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/system
 
@@ -41,9 +42,27 @@ pub fn message(bytes: BitArray) -> Encoded {
 
 /// Refuses what the codec cannot read again, before it is stored.
 pub fn encode(role: Role, codec: Codec(a), value: a) -> Result(Encoded, Failure) {
+  result.try(to_readable_term(role, codec, value), pack(role, _))
+}
+
+/// As `encode`, for a command whose caller has chosen its id.
+pub fn encode_with_digest(
+  codec: Codec(a),
+  command: a,
+) -> Result(#(Encoded, Digest), Failure) {
+  use term <- result.try(to_readable_term(Command, codec, command))
+  use encoded <- result.try(pack(Command, term))
+  use <- guarded(Command, "encoded")
+  Ok(#(encoded, digest.new(codec, term.value)))
+}
+
+fn to_readable_term(
+  role: Role,
+  codec: Codec(a),
+  value: a,
+) -> Result(Term, Failure) {
   use term <- result.try(to_term(role, codec, value))
-  use _ <- result.try(from_term(role, codec, term))
-  pack(role, term)
+  from_term(role, codec, term) |> result.replace(term)
 }
 
 pub fn decode(
