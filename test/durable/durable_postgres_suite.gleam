@@ -200,7 +200,7 @@ pub fn the_schema_is_checked_at_the_start(query: Query) {
     #(
       "ALTER TABLE remora_durable_replies RENAME TO gone",
       "ALTER TABLE gone RENAME TO remora_durable_replies",
-      "apply priv/schema/1.sql",
+      "lacks the schema",
     ),
     #(
       "DELETE FROM remora_durable_schema WHERE version = 3",
@@ -248,6 +248,12 @@ pub fn a_role_that_cannot_write_fails_the_start(query: Query) {
     durable.postgres(fn(sql, _) { query("SELECT as_reader($1)", [sql]) })
   let assert Error(actor.InitFailed("notes: the database role needs" <> _)) =
     support.child(support.kind(), store).start()
+  execute(query, "GRANT ALL ON ALL TABLES IN SCHEMA public TO reader")
+  execute(query, "REVOKE ALL ON ROUTINE remora_durable_begin FROM PUBLIC")
+  let started = support.child(support.kind(), store).start()
+  execute(query, "GRANT ALL ON ROUTINE remora_durable_begin TO PUBLIC")
+  let assert Error(actor.InitFailed(why)) = started
+  assert string.contains(why, "the database role needs EXECUTE")
 }
 
 pub fn each_load_checks_the_version_of_the_schema(query: Query) {

@@ -22,8 +22,7 @@ import remora/durable/internal/value.{type Encoded, Encoded}
 pub type Query =
   driver.Query
 
-const other_schema = "this release needs schema 3; "
-  <> "run `remora migrate --durable`, or apply priv/schema up to 3.sql"
+const other_schema = "this release needs schema 3; run `remora migrate --durable`"
 
 const sweep_rows = 2000
 
@@ -104,7 +103,7 @@ fn check(driver: Driver) -> Result(Nil, Failure) {
          AND to_regclass('remora_durable_replies') IS NOT NULL
          AND to_regproc('remora_durable_claim') IS NOT NULL
          AND to_regproc('remora_durable_commit') IS NOT NULL)::text",
-    "the database lacks the schema; run `remora migrate --durable`, or apply priv/schema/1.sql and the later files of remora_durable",
+    "the database lacks the schema; run `remora migrate --durable`",
   ))
   use Nil <- result.try(require(
     "SELECT (has_table_privilege('remora_durable_schema', 'SELECT')
@@ -117,6 +116,10 @@ fn check(driver: Driver) -> Result(Nil, Failure) {
   use Nil <- result.try(require(
     "SELECT (to_regproc('remora_durable_begin') IS NOT NULL)::text",
     other_schema,
+  ))
+  use Nil <- result.try(require(
+    "SELECT has_function_privilege(to_regproc('remora_durable_begin')::oid, 'EXECUTE')::text",
+    "the database role needs EXECUTE on the remora_durable_* routines",
   ))
   require("SELECT 'true'::text FROM remora_durable_begin(3, '')", other_schema)
 }
