@@ -79,8 +79,8 @@ listens_when_told_to(Config) ->
 joins_a_cluster(Config) ->
     Listed = [host_cluster:app_name(I) || I <- [1, 4]],
     Options = #{membership => #{}, discovery => #{sources => [{nodes, Listed}]}},
-    [Hub, First, Second, Late] = Vms =
-        [vm(Config, I, More) || {I, More} <- lists:enumerate([#{}, ?NO_LISTENER, ?NO_LISTENER, #{}])],
+    Kinds = lists:enumerate([#{}, ?NO_LISTENER, ?NO_LISTENER, #{}]),
+    [Hub, First, Second, Late] = Vms = [vm(Config, I, More) || {I, More} <- Kinds],
     {Losses, ok} = rcall(Hub, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
     [begin
          {ok, _} = shim_ct:start(Vm, Options),
@@ -95,8 +95,8 @@ joins_a_cluster(Config) ->
     %% Only datagrams carry an event.
     {Events, {ok, _}} = rcall(Second, shimnode, hear, [fun remora_membership:subscribe/0]),
     ok = rcall(First, remora_membership, event, ["deployed", <<>>]),
-    wait_until(fun() -> [Event || {_, _, {event, _, _, _} = Event} <- heard(Second, Events)] =/= [] end,
-               ?WAIT),
+    Heard = fun() -> [Name || {_, _, {event, _, Name, _}} <- heard(Second, Events)] end,
+    wait_until(fun() -> Heard() =:= [<<"deployed">>] end, ?WAIT),
     ?assertEqual([], [Node || {nodedown, Node} <- heard(Hub, Losses)]),
     ?assertEqual([], public_sockets(Config, 2) ++ public_sockets(Config, 3)).
 
@@ -110,8 +110,8 @@ await_entries(Vm, #{node := Of}) ->
     wait_until(fun() -> rcall(Vm, ?MODULE, has_entries, [Of]) end, ?WAIT).
 
 has_entries(Of) ->
-    case {remora_registry:whereis(Of), remora_groups:members(Of), remora_scope:lookup(devices, Of)} of
-        {{ok, Pid}, {ok, [Pid]}, Found} -> element(1, Found) =:= ok;
+    case {remora_registry:whereis(Of), remora_groups:members(Of)} of
+        {{ok, Pid}, {ok, [Pid]}} -> element(1, remora_scope:lookup(devices, Of)) =:= ok;
         _ -> false
     end.
 
@@ -138,7 +138,8 @@ public_sockets(Config, I) ->
 
 %% Runs a command on that host, for the companion of the first.
 command(Config, I, Command) ->
-    Words = ["env" | environment(Config)] ++ [program(), Command, atom_to_list(host_cluster:name(1))],
+    Companion = atom_to_list(host_cluster:name(1)),
+    Words = ["env" | environment(Config)] ++ [program(), Command, Companion],
     discovery_parts:command_on(hosts(Config), I, lists:join(" ", Words)).
 
 environment(Config) ->
