@@ -209,14 +209,14 @@ pub fn an_owner_ends_with_its_name_when_the_rule_kills_test() {
     tests.eventually(5000, fn() { process.is_alive(owner) == False })
 }
 
-pub fn an_unregistered_subject_is_closed_test() {
+pub fn an_unregistered_subject_can_register_again_test() {
   let name = tests.unique("closed")
   let inbox = process.new_subject()
   let of = registry.name(name, codec.int)
   let assert Ok(Nil) = registry.register_subject(of, inbox)
   let assert Ok(door) = registry.whereis(name)
   let assert Ok(Nil) = registry.unregister(name)
-  let assert False = process.is_alive(door)
+  let assert True = process.is_alive(door)
   let assert Ok(Nil) = registry.register_subject(of, inbox)
   let assert Ok(remote) = registry.lookup(of)
   let assert Ok(Nil) = messaging.send(remote, 1)

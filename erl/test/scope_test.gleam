@@ -96,7 +96,7 @@ pub fn a_name_moves_to_a_subject_and_not_to_an_actors_pid_test() {
   let assert True = scope.lookup(users, "ann") == Ok(Entry(relay, 2))
 
   let assert Ok(Nil) = scope.re_register_subject(ann, next.data, 3)
-  let assert False = process.is_alive(relay)
+  let assert True = process.is_alive(relay)
   let assert True = process.is_alive(first.pid)
   let assert Ok(remote) = scope.remote(ann)
   let assert Ok(Nil) = messaging.send(remote, "moved")
@@ -120,7 +120,7 @@ pub fn await_waits_for_the_scope_and_the_name_test() {
   let assert Ok("found") = process.receive(inbox, within: 20_000)
 }
 
-pub fn a_subject_has_one_relay_which_ends_with_its_name_test() {
+pub fn a_subject_has_one_relay_which_outlives_its_name_test() {
   let users = started()
   let ann = scope.name(users, "ann", codec.string)
   let inbox = process.new_subject()
@@ -136,7 +136,7 @@ pub fn a_subject_has_one_relay_which_ends_with_its_name_test() {
   let assert Error(scope.NotFound) = scope.token(users, "ann")
 
   let assert Ok(Nil) = scope.unregister(users, "ann")
-  let assert False = process.is_alive(relay)
+  let assert True = process.is_alive(relay)
   let assert Error(scope.NotFound) = scope.update_metadata(users, "ann", 5)
 }
 
@@ -153,7 +153,7 @@ pub fn a_subject_is_a_member_once_test() {
   use key <- list.each(keys)
   let assert Ok([Entry(relay, 2)]) = scope.local_members(users, key)
   let assert Ok(Nil) = scope.leave_subject(room(key), inbox)
-  let assert False = process.is_alive(relay)
+  let assert True = process.is_alive(relay)
   let assert Ok([]) = scope.members(users, key)
   let assert Error(scope.NotFound) = scope.leave_subject(room(key), inbox)
 }

@@ -115,7 +115,7 @@ kept() ->
      {remora_scope_names, set},           % native scopes, see remora_scopes
      {remora_scope_members, ordered_set}, %
      {remora_native, set},                %
-     {remora_relays, duplicate_bag},      % {Key, Relay}, see remora_broadcast_server
+     {remora_relays, ordered_set},        % see remora_relay_index
      {remora_subscription_pages, ordered_set},    % see remora_subscription_rows
      {remora_subscription_prefixes, ordered_set}, % the same
      %% {Topic, Ref, Pid}. No row is there twice, and a bag would compare a new one with all others of its topic.

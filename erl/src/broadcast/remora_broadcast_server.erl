@@ -7,7 +7,7 @@
 -module(remora_broadcast_server).
 -behaviour(gen_server).
 
--export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, add_relay/3, find_relays/1,
+-export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, watch_relay/1, add_bypass/2,
          share_decoder/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
@@ -96,14 +96,13 @@ ensure_gauge(Node) ->
     catch exit:{_, {gen_server, call, _}} -> ok
     end.
 
-%% @doc Records the relay of a Gleam subject in a group, for as long as it lives. The record outlasts
-%% a restart of this server, as the membership does.
--spec add_relay(Key :: term(), pid(), remora_broadcast_members:bypass() | none) -> ok.
-add_relay(Key, Relay, Bypass) ->
-    try ets:insert(remora_relays, {Key, Relay}) of
-        true -> gen_server:cast(?MODULE, {add_relay, Key, Relay, Bypass})
-    catch error:badarg -> ok % remora does not run, so the relay cannot join.
-    end.
+%% @doc What is recorded about a relay is removed when it exits. Its entries in remora_relay_index
+%% outlast a restart of this server, as its memberships do.
+-spec watch_relay(pid()) -> ok.
+watch_relay(Relay) -> gen_server:cast(?MODULE, {watch_relay, Relay}).
+
+-spec add_bypass(pid(), remora_broadcast_members:bypass()) -> ok.
+add_bypass(Relay, Bypass) -> gen_server:cast(?MODULE, {add_bypass, Relay, Bypass}).
 
 %% @doc Returns a function that does the same. If possible, it holds no copy of its codec.
 -spec share_decoder(remora_shared_decoders:decode()) -> remora_shared_decoders:decode().
@@ -121,13 +120,6 @@ add_decoder(Decode) ->
     catch exit:_ -> Decode
     end.
 
-%% @doc Some may have exited, or be no members.
--spec find_relays(Key :: term()) -> [pid()].
-find_relays(Key) ->
-    try [Relay || {_, Relay} <- ets:lookup(remora_relays, Key)]
-    catch error:badarg -> []
-    end.
-
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     process_flag(trap_exit, true),
@@ -136,11 +128,11 @@ init([]) ->
     ok = remora_broadcast_members:create_table(),
     ok = remora_broadcast_gauge:create_table(),
     ok = remora_broadcast_sharing:create_table(),
-    lists:foreach(fun({Key, Relay}) -> watch_relay(Key, Relay) end, ets:tab2list(remora_relays)),
+    lists:foreach(fun monitor_relay/1, remora_relay_index:relays()),
     {ok, #state{}}.
 
--spec watch_relay(term(), pid()) -> reference().
-watch_relay(Key, Relay) -> monitor(process, Relay, [{tag, {relay_down, Key}}]).
+-spec monitor_relay(pid()) -> reference().
+monitor_relay(Relay) -> monitor(process, Relay, [{tag, relay_down}]).
 
 -spec handle_call(term(), gen_server:from(), #state{}) ->
     {reply, term(), #state{}} | next().
@@ -170,9 +162,11 @@ handle_cast({stop_waiting, Id}, #state{peers = Peers} = State) ->
                    step(Node, remora_broadcast_queue:stop_waiting(Id, Queue), Peer, Acc)
            end,
     {noreply, maps:fold(Stop, State, Peers)};
-handle_cast({add_relay, Key, Relay, Bypass}, State) ->
-    _ = watch_relay(Key, Relay),
-    _ = Bypass =:= none orelse remora_broadcast_members:add_relay(Relay, Bypass),
+handle_cast({watch_relay, Relay}, State) ->
+    _ = monitor_relay(Relay),
+    {noreply, State};
+handle_cast({add_bypass, Relay, Bypass}, State) ->
+    ok = remora_broadcast_members:add_relay(Relay, Bypass),
     {noreply, State};
 handle_cast(_, State) ->
     {noreply, State}.
@@ -209,10 +203,8 @@ handle_info({'DOWN', StandIn, process, _, _}, #state{stand_in = StandIn} = State
 handle_info({report, Key}, State) ->
     {Count, Unreported} = maps:take(Key, State#state.unreported),
     {noreply, dropped(Key, Count, State#state{unreported = Unreported})};
-handle_info({{relay_down, Key}, _, process, Relay, _}, State) ->
-    _ = try ets:delete_object(remora_relays, {Key, Relay})
-        catch error:badarg -> true % remora has stopped.
-        end,
+handle_info({relay_down, _, process, Relay, _}, State) ->
+    ok = remora_relay_index:forget(Relay),
     ok = remora_broadcast_members:remove_relay(Relay),
     {noreply, State};
 handle_info(_, State) ->

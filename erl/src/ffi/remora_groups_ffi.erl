@@ -5,7 +5,7 @@
 -export([join/3, leave/3, join_door/5, leave_door/3, members/2, local_members/2, closest/2, groups/1, broadcast/4,
          broadcast_local/3, subscribe_group/4, subscribe_groups/3, start_scope/1, stop_scope/1]).
 
--import(remora_shared_ffi, [map_ok/2, with_door/4, atom_error/1, name_text/1, name_texts/1]).
+-import(remora_shared_ffi, [map_ok/2, atom_error/1, name_text/1, name_texts/1]).
 
 -type text() :: binary().
 -type forward() :: fun((term()) -> term()).
@@ -18,24 +18,26 @@ leave(Scope, Group, Pid) -> in_scope(Scope, fun(S) -> remora_groups:leave(S, Gro
 
 -spec join_door(text(), text(), term(), pid(), remora_relay:forward()) -> {ok, nil} | {error, term()}.
 join_door(Scope, Group, Subject, Owner, Forward) ->
-    with_door(Owner, {group, Scope, Group, Subject}, Forward, fun(Door) -> join(Scope, Group, Door) end).
+    Join = fun(Door) -> join(Scope, Group, Door) end,
+    remora_relay_pool:with_relay(Owner, {group, Scope, Group, Subject}, Forward, Join).
 
 -spec leave_door(text(), text(), term()) -> {ok, nil} | {error, term()}.
 leave_door(Scope, Group, Subject) ->
-    leave_first(Scope, Group, remora_broadcast_server:find_relays({group, Scope, Group, Subject})).
+    Claim = {group, Scope, Group, Subject},
+    leave_first(Claim, remora_relay_index:find(Claim)).
 
 %% A relay outlives its membership if the scope has been stopped.
--spec leave_first(text(), text(), [pid()]) -> {ok, nil} | {error, term()}.
-leave_first(Scope, _, []) ->
+-spec leave_first(remora_relay_claims:claim(), [pid()]) -> {ok, nil} | {error, term()}.
+leave_first({group, Scope, _, _}, []) ->
     case in_scope(Scope, fun(S) -> remora_pg_rows:read(S, fun() -> [] end) end) of
         {ok, []} -> {error, not_joined};
         {error, _} = Error -> Error
     end;
-leave_first(Scope, Group, [Door | Others]) ->
+leave_first({group, Scope, Group, _} = Claim, [Door | Others]) ->
     case is_process_alive(Door) andalso leave(Scope, Group, Door) of
-        {ok, nil} -> {ok, remora_relay:stop(Door)};
+        {ok, nil} -> {ok, remora_relay_pool:release(Door, Claim)};
         {error, Reason} when Reason =/= not_joined -> {error, Reason};
-        _ -> leave_first(Scope, Group, Others)
+        _ -> leave_first(Claim, Others)
     end.
 
 -spec members(text(), text()) -> {ok, [pid()]} | {error, term()}.

@@ -5,7 +5,7 @@
 -export([register_name/3, re_register_name/2, register_many/1, register_door/4, unregister_name/1, whereis/1, whereis_fresh/1,
          await_name/2, await_name_async/4, names/0, subscribe_names/2]).
 
--import(remora_shared_ffi, [listener/1, with_door/4, with_atoms/2, name_text/1, name_texts/1]).
+-import(remora_shared_ffi, [listener/1, with_atoms/2, name_text/1, name_texts/1]).
 -import(remora_text, [text/1]).
 
 -define(LOOK_MS, 250).
@@ -20,18 +20,28 @@ register_name(Name, Pid, Conflict) ->
     with_policy(Conflict, fun(Policy) -> registered(remora_registry:register(Name, Pid, Policy)) end).
 
 -spec re_register_name(text(), pid()) -> {ok, nil} | {error, term()}.
-re_register_name(Name, Pid) -> registered(remora_registry:re_register(Name, Pid)).
+re_register_name(Name, Pid) ->
+    Holder = remora_registry:whereis(Name),
+    released(remora_registry:re_register(Name, Pid), Holder, Name).
 
 -spec register_many([{text(), pid()}]) -> [{ok, nil} | {error, term()}].
 register_many(Pairs) -> [registered(Result) || Result <- remora_registry:register_many(Pairs)].
 
-%% The name was never seen by others, or nobody has it any more: its door goes.
 -spec register_door(text(), term(), pid(), remora_relay:forward()) -> {ok, nil} | {error, term()}.
 register_door(Name, Conflict, Owner, Forward) ->
     with_policy(Conflict, fun(Policy) ->
-        ok = remora_relay:await_orphan(remora_registry:whereis(Name), {name, Name}),
-        with_door(Owner, {name, Name}, Forward, fun(Door) -> registered(remora_registry:register(Name, Door, Policy)) end)
+        _ = [remora_relay:await_orphan(Holder) || {ok, Holder} <- [remora_registry:whereis(Name)]],
+        Register = fun(Door) -> register_relay(Name, Door, Policy) end,
+        remora_relay_pool:with_relay(Owner, {name, Name}, Forward, Register)
     end).
+
+%% An earlier attempt that timed out may have succeeded.
+-spec register_relay(text(), pid(), remora_registry:policy()) -> {ok, nil} | {error, term()}.
+register_relay(Name, Relay, Policy) ->
+    case {remora_registry:register(Name, Relay, Policy), remora_registry:whereis(Name)} of
+        {{error, already_named}, {ok, Relay}} -> {ok, nil};
+        {Result, _} -> registered(Result)
+    end.
 
 with_policy({node_priority, Names}, Fun) -> with_atoms(Names, fun(Nodes) -> Fun({node_priority, Nodes}) end);
 with_policy(Policy, Fun) -> Fun(Policy).
@@ -45,13 +55,10 @@ registered({error, Reason}) -> {error, Reason}. % {taken, Pid}, already_named, b
 -spec unregister_name(text()) -> {ok, nil} | {error, term()}.
 unregister_name(Name) ->
     {Spelt, Holder} = text_or_atom(Name, fun remora_registry:whereis/1),
-    case remora_registry:unregister(Spelt) of
-        ok -> close_door(Holder, {name, Name}), {ok, nil};
-        {error, _} = Error -> registered(Error)
-    end.
+    released(remora_registry:unregister(Spelt), Holder, Name).
 
-close_door({ok, Pid}, Key) -> remora_relay:is_door(Pid, Key) andalso remora_relay:stop(Pid);
-close_door(_, _) -> false.
+released(ok, {ok, Holder}, Name) -> {ok, remora_relay_pool:release(Holder, {name, Name})};
+released(Result, _Holder, _Name) -> registered(Result).
 
 %% Text first; then the atom of that text, which is how Erlang's own names are spelt.
 -spec whereis(text()) -> {ok, pid()} | {error, lookup_error()}.

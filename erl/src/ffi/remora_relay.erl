@@ -3,8 +3,8 @@
 %%% A door has a name, or is a member of a group, for a subject. What arrives is data of some node: it is given to
 %%% a function that decodes it and sends it on, and what that does not understand is logged and dropped, so the process
 %%% behind never meets it; a call in it fails at once.
-%%% Owner and door are linked: a name that is lost by a rule that kills takes the owner along,
-%%% as global does. A door ends with its owner, and when it is told that its name is no longer its own.
+%%% Owner and door are linked while it has a name or a group: a name that is lost by a rule that kills takes the owner
+%%% along, as global does. A door ends with its owner; remora_relay_pool has the one exception.
 %%%
 %%% A listener is subscribed for a subject: it gives each event to a function that sends it on. It ends with the
 %%% subject's owner, when it is stopped, and when remora is shut down. One that is given a way to ask for the owner outlives the
@@ -12,12 +12,13 @@
 %%% @private
 -module(remora_relay).
 
--export([door/3, adopt/2, is_door/2, key/1, owners/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
+-export([door/3, call/2, cast/2, adopt/2, owners/2, await_orphan/1]).
+-export([listen/4, listen/5, attempt/1, stop/1]).
 -export([open_door/4, start_listening/6]).
 
--define(DOOR, '$remora_door').
+-define(DOOR, '$remora_door'). % It is `idle' or `claimed'. Other nodes read it and ?OWNER.
 -define(OWNER, '$remora_owner').
--define(ADOPT, '$remora_adopt').
+-define(REQUEST, '$remora_request').
 -define(STOP, '$remora_stop').
 -define(LOG_EVERY_MS, 1_000). % for one door; what is dropped in between is counted
 -define(WHY_BYTES, 1_000).
@@ -27,12 +28,15 @@
 -type owner() :: pid() | fun(() -> {ok, pid()} | {error, nil}).
 -type subscribe() :: fun(() -> {ok, reference()} | {ok, reference(), Now :: term()} | {error, term()}).
 -type ack() :: fun((Result :: term()) -> ok).
+-type claim() :: remora_relay_claims:claim().
+-type request() :: {claim, claim(), forward()} | {settle, claim(), remora_relay_claims:outcome()}
+                 | {release | review, claim()} | {adopt, pid()} | retire.
 -export_type([owner/0, forward/0]).
 
 %% ---- doors --------------------------------------------------------------------------------------------------------------
 
-%% @doc Key says what it is the door of.
--spec door(Owner :: pid(), Key :: term(), forward()) -> {ok, pid()} | {error, no_owner}.
+%% @doc Key is its first claim.
+-spec door(Owner :: pid(), Key :: claim(), forward()) -> {ok, pid()} | {error, no_owner}.
 door(Owner, Key, {forward, Decode, Send}) ->
     Forward = {forward, remora_broadcast_server:share_decoder(Decode), Send},
     case start(open_door, [Owner, Key, Forward]) of
@@ -56,37 +60,36 @@ start(Function, Args) ->
             {error, Reason}
     end.
 
-%% @doc If Pid is a relay of Owner, it is linked to the caller instead. The caller then gets an exit signal only if the
-%% relay is ended from outside, as in a name conflict.
--spec adopt(pid(), Owner :: pid()) -> pid() | none.
-adopt(Pid, Owner) ->
-    case key(Pid) =/= error andalso owners([Pid], 0) of
-        [{ok, Owner}] ->
-            Monitor = monitor(process, Pid, [{alias, reply_demonitor}]),
-            Pid ! {?ADOPT, self(), Monitor},
-            receive
-                {Monitor, adopted} -> Pid;
-                {'DOWN', Monitor, process, Pid, _} -> none
-            end;
-        _ -> none
+%% @doc It follows all messages that the relay has got. The result is false if the relay refuses, or
+%% has exited.
+-spec call(pid(), request()) -> boolean().
+call(Relay, Request) ->
+    Monitor = monitor(process, Relay, [{alias, reply_demonitor}]),
+    Relay ! {?REQUEST, Monitor, Request},
+    receive
+        {Monitor, IsDone} -> IsDone;
+        {'DOWN', Monitor, process, _, _} -> false
     end.
 
--spec is_door(pid(), Key :: term()) -> boolean().
-is_door(Pid, Key) -> key(Pid) =:= {ok, Key}.
+-spec cast(pid(), request()) -> ok.
+cast(Relay, Request) ->
+    Relay ! {?REQUEST, none, Request},
+    ok.
 
-%% @doc What a process of this VM is the door of.
--spec key(pid()) -> {ok, Key :: term()} | error.
-key(Pid) when node(Pid) =:= node() ->
-    case process_info(Pid, dictionary) of
-        {dictionary, Dictionary} -> key_in(Dictionary);
-        undefined -> error
-    end;
-key(_) -> error.
+%% @doc If Pid is a relay of Owner, it is linked to the caller instead. The caller then gets an exit signal only if the
+%% relay is sent one from outside, as in a conflict over its newest name.
+-spec adopt(pid(), Owner :: pid()) -> pid() | none.
+adopt(Pid, Owner) ->
+    case local_owner(Pid) =:= Owner andalso call(Pid, {adopt, self()}) of
+        true -> Pid;
+        false -> none
+    end.
 
-key_in(Dictionary) ->
-    case lists:keyfind(?DOOR, 1, Dictionary) of
-        {_, Key} -> {ok, Key};
-        false -> error
+-spec local_owner(pid()) -> pid() | none.
+local_owner(Pid) ->
+    case node(Pid) =:= node() andalso process_info(Pid, dictionary) of
+        {dictionary, Dictionary} -> proplists:get_value(?OWNER, Dictionary, none);
+        _ -> none
     end.
 
 %% @doc For each process, of any node: the owner if it is a door, else itself. It needs only process_info/2 of the other
@@ -113,83 +116,168 @@ owner(Tag, Pid, {there, Request}, Deadline) ->
     end.
 
 owner(Pid, [{dictionary, Dictionary}, {links, Links}]) ->
-    case {key_in(Dictionary), Links} of
-        {error, _} -> {ok, Pid};
-        {{ok, _}, []} -> {error, noproc};
-        {{ok, _}, _} -> {ok, proplists:get_value(?OWNER, Dictionary)}
+    case {lists:keyfind(?DOOR, 1, Dictionary), Links} of
+        {false, _} -> {ok, Pid};
+        {{_, State}, []} when State =/= idle -> {error, noproc};
+        _ -> {ok, proplists:get_value(?OWNER, Dictionary)}
     end;
 owner(_, undefined) -> {error, noproc}.
 
 %% @doc The door of an owner that has ended is about to end. The next owner, an actor that was restarted, would be told that
 %% its name is taken.
--spec await_orphan({ok, pid()} | {error, term()}, Key :: term()) -> ok.
-await_orphan({ok, Door}, Key) when node(Door) =:= node() ->
-    case is_door(Door, Key) andalso is_orphan(Door) of
+-spec await_orphan(pid()) -> ok.
+await_orphan(Door) ->
+    Owner = local_owner(Door),
+    case is_pid(Owner) andalso node(Owner) =:= node() andalso not is_process_alive(Owner) of
         true ->
             Monitor = monitor(process, Door),
             receive {'DOWN', Monitor, process, Door, _} -> ok end;
         false -> ok
-    end;
-await_orphan(_, _) -> ok.
-
-is_orphan(Door) ->
-    case owners([Door], 0) of
-        [{ok, Owner}] -> node(Owner) =:= node() andalso not is_process_alive(Owner);
-        [{error, _}] -> true
     end.
 
 %% @private
--spec open_door(ack(), pid(), term(), forward()) -> ok.
+-spec open_door(ack(), pid(), claim(), forward()) -> ok.
 open_door(Ack, Owner, Key, Forward) ->
-    put(?DOOR, Key),
+    put(?DOOR, claimed),
     put(?OWNER, Owner),
     link(Owner),
-    Busy = atomics:new(1, []),
-    ok = record_member(Key, Owner, Forward, Busy),
+    ok = remora_broadcast_server:watch_relay(self()),
+    Door = claim(Key, #{owner => monitor(process, Owner), pid => Owner, forward => Forward,
+                        claims => remora_relay_claims:new(Owner, Forward),
+                        newest_name => none, adopted_for => none, was_member => false,
+                        busy => atomics:new(1, []), dropped => 0,
+                        logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS}),
     ok = Ack({ok, self()}),
-    door_loop(#{owner => monitor(process, Owner), pid => Owner, key => Key, forward => Forward, busy => Busy,
-                logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS, dropped => 0}).
+    door_loop(Door).
 
--spec record_member(Key :: term(), Owner :: pid(), forward(), atomics:atomics_ref()) -> ok.
-record_member(Key, Owner, {forward, Decode, Send}, Busy) when element(1, Key) =:= group; element(3, Key) =:= member ->
-    Bypass = case lists:member(off_heap, lists:map(fun remora_broadcast_mailboxes:kind/1, [Owner, self()])) of
-                 true -> none;
-                 false -> {Decode, Send, Busy}
-             end,
-    remora_broadcast_server:add_relay(Key, self(), Bypass);
-record_member(_, _, _, _) -> ok.
-
-door_loop(#{owner := Owner, pid := Pid, key := Key} = Door) ->
+door_loop(#{owner := Owner, pid := Pid} = Door) ->
     receive
-        {'DOWN', Owner, process, _, Reason} -> leave(Pid), exit(self(), Reason), ok; % Callers see the owner's reason.
+        {'DOWN', Owner, process, _, Reason} -> close(Pid, Reason); % Callers see the owner's reason.
         ?STOP -> leave(Pid), ok;
-        {?ADOPT, Adopter, Reply} when node(Adopter) =:= node(), is_reference(Reply) ->
-            link(Adopter),
-            leave(Pid),
-            Reply ! {Reply, adopted},
-            door_loop(Door#{pid := Adopter});
-        {global_name_conflict, Name} -> conflict(Name, Door);
-        {global_name_conflict, Name, _Other} -> conflict(Name, Door);
-        Term -> door_loop(pass_on(Term, Key, Door))
+        {?REQUEST, none, Request} -> door_loop(element(2, handle(Request, Door)));
+        {?REQUEST, Reply, Request} when is_reference(Reply), node(Reply) =:= node() ->
+            {IsDone, Next} = handle(Request, Door),
+            Reply ! {Reply, IsDone},
+            door_loop(Next);
+        {global_name_conflict, Name} -> door_loop(conflict(Name, Door));
+        {global_name_conflict, Name, _Other} -> door_loop(conflict(Name, Door));
+        {'EXIT', From, Reason} = Term when is_pid(From) ->
+            door_loop(case process_info(self(), trap_exit) of
+                          {_, true} -> pass_on_exit(Reason, Door);
+                          {_, false} -> pass_on(Term, Door)
+                      end);
+        Term -> door_loop(pass_on(Term, Door))
     end.
 
 %% Our own end is not the owner's.
 leave(Pid) -> unlink(Pid).
 
-%% A subject cannot take the policy's message, so the listeners get it.
-conflict(Name, #{pid := Pid, key := Key}) ->
-    _ = element(1, Key) =:= name andalso remora_subscriptions:event({name_lost, Name, none}),
-    remora_log:own(warning, "~ts went to another process of the cluster", [label(Key)]),
+-spec close(Linked :: pid(), Reason :: term()) -> ok.
+close(Pid, Reason) ->
     leave(Pid),
+    process_flag(trap_exit, false),
+    exit(self(), Reason),
     ok.
 
-pass_on(Term, Key, #{forward := Forward, busy := Busy} = Door) ->
+-spec handle(request(), map()) -> {boolean(), map()}.
+handle({claim, Claim, Forward}, #{claims := Claims} = Door) ->
+    case remora_relay_claims:accepts(Claim, Forward, Claims) andalso wake(Door) of
+        true -> {true, claim(Claim, Door)};
+        false -> {false, Door}
+    end;
+handle({settle, Claim, Outcome}, #{claims := Claims} = Door) ->
+    {true, with_claims(remora_relay_claims:settle(Claim, Outcome, Claims), Door)};
+handle({release, Claim}, #{claims := Claims} = Door) ->
+    {true, with_claims(remora_relay_claims:release(Claim, Claims), Door)};
+handle({review, Name}, #{claims := Claims} = Door) ->
+    {true, with_claims(remora_relay_claims:review(Name, Claims), Door)};
+handle({adopt, Adopter}, #{pid := Pid, newest_name := Name} = Door) ->
+    link(Adopter),
+    leave(Pid),
+    {true, Door#{pid := Adopter, adopted_for := Name}};
+handle(retire, #{pid := Pid} = Door) ->
+    _ = get(?DOOR) =:= idle andalso close(Pid, normal),
+    {false, Door}.
+
+%% It fails if the owner has exited.
+-spec wake(map()) -> boolean().
+wake(#{pid := Pid}) ->
+    get(?DOOR) =:= claimed orelse
+        begin
+            process_flag(trap_exit, false),
+            try link(Pid) of
+                true -> put(?DOOR, claimed), true
+            catch error:noproc -> false
+            end
+        end.
+
+%% A scope's conflict must not take the other names and groups from an owner that traps exits.
+-spec claim(claim(), map()) -> map().
+claim(Claim, #{claims := Claims} = Door) ->
+    Next = Door#{claims := remora_relay_claims:add(Claim, Claims)},
+    case Claim of
+        {scope, _, name, _} -> process_flag(trap_exit, true), Next#{newest_name := Claim};
+        {scope, _, member, _, _} -> record_member(Next);
+        {group, _, _, _} -> record_member(Next);
+        _ -> Next
+    end.
+
+-spec record_member(map()) -> map().
+record_member(#{was_member := true} = Door) ->
+    Door;
+record_member(#{forward := {forward, Decode, Send}, busy := Busy} = Door) ->
+    Kinds = lists:map(fun remora_broadcast_mailboxes:kind/1, [get(?OWNER), self()]),
+    _ = lists:member(off_heap, Kinds)
+        orelse remora_broadcast_server:add_bypass(self(), {Decode, Send, Busy}),
+    Door#{was_member := true}.
+
+%% A conflict over a name that was released must not reach the owner.
+-spec with_claims(remora_relay_claims:claims(), map()) -> map().
+with_claims(Claims, #{pid := Pid} = Door) ->
+    case remora_relay_claims:is_idle(Claims) of
+        true ->
+            _ = remora_relay_claims:was_listed(Claims) orelse close(Pid, normal),
+            process_flag(trap_exit, true),
+            put(?DOOR, idle),
+            leave(Pid),
+            Door#{claims := Claims, pid := get(?OWNER), adopted_for := none};
+        false ->
+            Door#{claims := Claims}
+    end.
+
+%% A subject cannot take the policy's message, so the listeners get it.
+conflict(Name, #{claims := Claims} = Door) ->
+    case remora_relay_claims:had({name, Name}, Claims) of
+        true ->
+            remora_subscriptions:event({name_lost, Name, none}),
+            remora_log:own(warning, "~ts went to another process of the cluster",
+                           [label({name, Name})]),
+            with_claims(remora_relay_claims:lose({name, Name}, Claims), Door);
+        false -> Door
+    end.
+
+%% The linked process gets the signal that the relay's own exit would have sent.
+-spec pass_on_exit(Reason :: term(), map()) -> map().
+pass_on_exit({name_conflict, {Scope, Key}, _} = Reason, #{claims := Claims} = Door)
+  when is_atom(Scope) ->
+    Name = {scope, atom_to_binary(Scope), name, Key},
+    Loser = case Door of
+                #{adopted_for := Name, pid := Adopter} -> Adopter;
+                _ -> get(?OWNER)
+            end,
+    _ = remora_relay_claims:had(Name, Claims) andalso exit(Loser, Reason),
+    with_claims(remora_relay_claims:release(Name, Claims), Door);
+pass_on_exit(Reason, #{pid := Pid} = Door) ->
+    _ = Reason =/= normal andalso get(?DOOR) =:= claimed andalso exit(Pid, Reason),
+    Door.
+
+pass_on(Term, #{forward := Forward, busy := Busy} = Door) ->
     ok = atomics:put(Busy, 1, 1),
     try forward(Forward, Term) of
         nil -> Door;
-        {error, Why} -> refuse(Term, Why, Key, Door)
+        {error, Why} -> refuse(Term, Why, Door)
     catch
-        Class:Reason:Stack -> refuse(Term, remora_failure:describe({Class, Reason, Stack}), Key, Door)
+        Class:Reason:Stack -> refuse(Term, remora_failure:describe({Class, Reason, Stack}), Door)
     after
         atomics:put(Busy, 1, 0)
     end.
@@ -201,9 +289,9 @@ forward({forward, Decode, Send}, Term) ->
         {error, _} = Error -> Error
     end.
 
-refuse(Term, Cause, Key, Door) ->
+refuse(Term, Cause, #{claims := Claims} = Door) ->
     Why = remora_text:cut(remora_text:text(Cause), ?WHY_BYTES),
-    Logged = dropped(Why, Key, Door),
+    Logged = dropped(Why, remora_relay_claims:only(Claims), Door),
     nil = remora_reply:fail_calls(Term, <<"the receiver could not decode the request: ", Why/binary>>),
     Logged.
 
@@ -217,10 +305,12 @@ dropped(Why, Key, #{logged := Logged, dropped := Before} = Door) ->
     end.
 
 label({name, Name}) -> ["the name \"", remora_text:text(Name), "\""];
-label({subjects, Owner}) -> ["a subject of ", pid_to_list(Owner)];
 label({group, Scope, Group, _Subject}) -> ["the group \"", remora_text:text(Group), "\" of the pg scope ", Scope];
-label({scope, Scope, Kind, Key, _Subject}) ->
-    ["the ", case Kind of name -> "name"; member -> "group" end, " \"", remora_text:text(Key), "\" of the scope ", Scope].
+label({scope, Scope, name, Key}) ->
+    ["the name \"", remora_text:text(Key), "\" of the scope ", Scope];
+label({scope, Scope, member, Key, _Subject}) ->
+    ["the group \"", remora_text:text(Key), "\" of the scope ", Scope];
+label(_) -> ["a subject of ", pid_to_list(get(?OWNER))].
 
 more(0) -> "";
 more(N) -> io_lib:format(" (and ~b before it)", [N]).

@@ -44,16 +44,17 @@ holds(Scope, Key, Pid) -> in(Scope, fun(S) -> remora_scope:holds(S, Key, entrant
 re_register(Scope, Key, Pid, Metadata) ->
     in(Scope, fun(S) ->
         Next = entrant(S, Key, Pid),
-        Former = [Relay || {Relay, _} <- name_relay(S, Key), Relay =/= Next],
+        Former = name_relay(S, Key) -- [Next],
         case Former =/= [] andalso is_actor(Next) of
             true -> {error, {refused, <<"an actor would discard the name's messages; use scope.re_register_subject">>}};
-            false -> stop_relays(remora_scope:re_register(S, Key, Next, Metadata), Former)
+            false -> released(remora_scope:re_register(S, Key, Next, Metadata), Former,
+                              {scope, Scope, name, Key})
         end
     end).
 
 %% A process that has the name by a subject is listed as that subject's relay.
 entrant(S, Key, Pid) ->
-    hd([Relay || {Relay, _} <- name_relay(S, Key), remora_relay:owners([Relay], 0) =:= [{ok, Pid}]] ++ [Pid]).
+    hd([Relay || Relay <- name_relay(S, Key), remora_relay:owners([Relay], 0) =:= [{ok, Pid}]] ++ [Pid]).
 
 is_actor(Pid) ->
     case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
@@ -65,7 +66,7 @@ is_actor(Pid) ->
 unregister(Scope, Key) ->
     in(Scope, fun(S) ->
         Relays = name_relay(S, Key),
-        stop_relays(remora_scope:unregister(S, Key), [Relay || {Relay, _} <- Relays])
+        released(remora_scope:unregister(S, Key), Relays, {scope, Scope, name, Key})
     end).
 
 -spec token(text(), term()) -> result(remora_election:token()).
@@ -209,13 +210,12 @@ enter_moved(Scope, Key, Metadata, Receiver) ->
 enter_group(Scope, Group, Metadata, Receiver) ->
     enter(Scope, member, Group, Receiver, fun(Relay) -> join(Scope, Group, Relay, Metadata) end).
 
-%% A subject has one relay for each name or group, so entering again only changes the metadata.
+%% A subject that enters again has the same relay, so that only changes the metadata.
 enter(_, _, _, {_, Owner, _}, _) when node(Owner) =/= node() -> {error, not_local};
 enter(Scope, Kind, Key, {Subject, Owner, Forward}, Put) ->
-    case in(Scope, fun(S) -> {ok, relays(S, Kind, Key, {Subject, Owner})} end) of
-        {ok, [Relay | _]} -> Put(Relay);
-        {ok, []} ->
-            case remora_shared_ffi:with_door(Owner, {scope, Scope, Kind, Key, Subject}, Forward, Put) of
+    case in(Scope, fun(S) -> {ok, prepare_claim(S, Kind, Key, Subject)} end) of
+        {ok, Claim} ->
+            case remora_relay_pool:with_relay(Owner, Claim, Forward, Put) of
                 {error, no_owner} -> {error, withdrawn};
                 Result -> Result
             end;
@@ -224,10 +224,11 @@ enter(Scope, Kind, Key, {Subject, Owner, Forward}, Put) ->
 
 -spec leave_subject(text(), term(), owned()) -> result(nil).
 leave_subject(_, _, {_, Owner}) when node(Owner) =/= node() -> {error, not_local};
-leave_subject(Scope, Group, Owned) ->
+leave_subject(Scope, Group, {Subject, Owner}) ->
+    Claim = {scope, Scope, member, Group, Subject},
     in(Scope, fun(S) ->
-        case relays(S, member, Group, Owned) of
-            [Relay | _] -> stop_relays(remora_scope:leave(S, Group, Relay), [Relay]);
+        case remora_relay_pool:find(Owner, Claim) of
+            [Relay | _] -> released(remora_scope:leave(S, Group, Relay), [Relay], Claim);
             [] -> absent(remora_scope:lookup(S, Group)) % It tells whether the scope runs.
         end
     end).
@@ -236,19 +237,20 @@ absent({error, Reason} = Error) when Reason =:= not_running; element(1, Reason) 
 absent(_) -> {error, not_there}.
 
 %% The relay of an actor's previous run may still hold the name for a moment.
-relays(S, name, Key, {Subject, _}) ->
-    [Relay || {Relay, Id} <- name_relay(S, Key), remora_relay:await_orphan({ok, Relay}, Id) =:= ok,
-              remora_relay:is_door(Relay, {scope, atom_to_binary(S), name, Key, Subject})];
-relays(S, member, Group, {Subject, Owner}) ->
-    [Relay || Relay <- remora_broadcast_server:find_relays({scope, atom_to_binary(S), member, Group, Subject}),
-              remora_relay:owners([Relay], 0) =:= [{ok, Owner}]].
+prepare_claim(S, name, Key, _Subject) ->
+    lists:foreach(fun remora_relay:await_orphan/1, name_relay(S, Key)),
+    {scope, atom_to_binary(S), name, Key};
+prepare_claim(S, member, Group, Subject) ->
+    {scope, atom_to_binary(S), member, Group, Subject}.
 
 name_relay(S, Key) ->
-    [{Pid, Id} || {ok, Pid, _} <- [remora_scope:lookup(S, Key)], {ok, {scope, Scope, name, Of, _} = Id} <- [remora_relay:key(Pid)],
-                  Scope =:= atom_to_binary(S), Of =:= Key].
+    [Pid || {ok, Pid, _} <- [remora_scope:lookup(S, Key)],
+            lists:member(Pid, remora_relay_index:find({scope, atom_to_binary(S), name, Key}))].
 
-stop_relays(ok, Relays) -> lists:foreach(fun remora_relay:stop/1, Relays);
-stop_relays({error, _} = Error, _) -> Error.
+released(ok, Relays, Claim) ->
+    lists:foreach(fun(Relay) -> remora_relay_pool:release(Relay, Claim) end, Relays);
+released({error, _} = Error, _, _) ->
+    Error.
 
 %% ---- Answers --------------------------------------------------------------------------------------------------------
 

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_shared_ffi).
 
--export([done/1, map_ok/2, listener/1, with_door/4, actors/1, with_atoms/2, with_atoms/3, atom_error/1, name_text/1, name_texts/1]).
+-export([done/1, map_ok/2, listener/1, actors/1, with_atoms/2, with_atoms/3, atom_error/1, name_text/1, name_texts/1]).
 
 -spec done(ok | {error, Reason}) -> {ok, nil} | {error, Reason}.
 done(ok) -> {ok, nil};
@@ -17,18 +17,6 @@ map_ok(_, {error, _} = Error) -> Error.
 -spec listener({ok, pid(), term()} | {error, term()}) -> {ok, pid()} | {error, not_running}.
 listener({ok, Pid, _}) -> {ok, Pid};
 listener({error, _}) -> {error, not_running}.
-
-%% @doc Starts a relay process for a subject and calls Fun with it. The process is stopped if Fun fails.
--spec with_door(pid(), term(), remora_relay:forward(), fun((pid()) -> {ok, Value} | {error, Reason})) ->
-    {ok, Value} | {error, no_owner | Reason}.
-with_door(Owner, Key, Forward, Fun) ->
-    case remora_relay:door(Owner, Key, Forward) of
-        {ok, Door} -> or_stop(Door, Fun(Door));
-        {error, no_owner} -> {error, no_owner}
-    end.
-
-or_stop(_, {ok, _} = Ok) -> Ok;
-or_stop(Door, {error, _} = Error) -> remora_relay:stop(Door), Error.
 
 %% @doc Replaces each relay by its actor. Those that have exited, or whose node is gone, are left out.
 -spec actors([{pid(), Value}]) -> {ok, [{pid(), Value}]} | {error, timeout}.

@@ -24,17 +24,14 @@ relay(Owner, Decode, Send) ->
 -spec find_or_start(pid(), remora_relay:forward()) -> {ok, pid()} | {error, no_local_owner}.
 find_or_start(Owner, {forward, Decode, _} = Forward) ->
     Key = {subjects, Owner, Decode},
-    case lists:filter(fun erlang:is_process_alive/1, remora_broadcast_server:find_relays(Key)) of
+    case lists:filter(fun erlang:is_process_alive/1, remora_relay_index:find(Key)) of
         [Relay | _] -> {ok, Relay};
-        [] -> record(Key, remora_relay:door(Owner, {subjects, Owner}, Forward))
+        [] -> started(remora_relay:door(Owner, Key, Forward))
     end.
 
--spec record(term(), {ok, pid()} | {error, no_owner}) -> {ok, pid()} | {error, no_local_owner}.
-record(Key, {ok, Relay}) ->
-    ok = remora_broadcast_server:add_relay(Key, Relay, none),
-    {ok, Relay};
-record(_Key, {error, no_owner}) ->
-    {error, no_local_owner}.
+-spec started({ok, pid()} | {error, no_owner}) -> {ok, pid()} | {error, no_local_owner}.
+started({ok, Relay}) -> {ok, Relay};
+started({error, no_owner}) -> {error, no_local_owner}.
 
 -spec forward(decode(), send()) -> remora_relay:forward().
 forward(Decode, Send) ->

@@ -336,7 +336,7 @@ fn start_named(
 
 /// As `register_subject`, and says what happens when two parts of a cluster
 /// meet that both have the name. A subject that loses it under a rule that tells
-/// gets no more messages; `subscribe` tells who has it.
+/// keeps running; `subscribe` tells who has the name.
 ///
 /// ```gleam
 /// import gleam/erlang/process

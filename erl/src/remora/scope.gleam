@@ -41,9 +41,9 @@
 //// let assert Ok(True) = process.receive(inbox, within: 5000)
 //// ```
 ////
-//// Each subject gets a relay process per name or group, which decodes messages
-//// and is the pid that the scope lists; see `messaging.actor_pid`. A plain
-//// pid needs no relay.
+//// Each subject gets a relay process per codec, which decodes messages and is
+//// the pid that the scope lists; see `messaging.actor_pid`. A plain pid needs
+//// no relay.
 ////
 //// If several processes register a name at the same time, one gets it. Both
 //// sides of a partition may grant a name; when they meet, one holder exits (see

@@ -1,0 +1,223 @@
+//// A handle outlasts the name or the group by which it was found, as a pid does.
+
+import gleam/erlang/atom
+import gleam/erlang/process.{type Pid, type Subject}
+import gleam/int
+import gleam/list
+import gleam/result
+import remora/codec.{type Codec}
+import remora/groups
+import remora/messaging
+import remora/registry
+import remora/scope
+import tests
+
+// One way to be listed and to stop being so, by a key.
+type Way {
+  Way(
+    enter: fn(String, Subject(Int), Codec(Int)) -> Bool,
+    find: fn(String) -> Result(Pid, Nil),
+    release: fn(String, Subject(Int)) -> Bool,
+  )
+}
+
+fn ways() -> List(Way) {
+  let users = scope.new(tests.unique("scope"), codec.string, codec.int)
+  let assert Ok(Nil) = scope.start(users)
+  let global =
+    Way(
+      enter: fn(key, inbox, messages) {
+        registry.register_subject(registry.name(key, messages), inbox)
+        == Ok(Nil)
+      },
+      find: fn(key) { result.replace_error(registry.whereis(key), Nil) },
+      release: fn(key, _) { registry.unregister(key) == Ok(Nil) },
+    )
+  let group =
+    Way(
+      enter: fn(key, inbox, messages) {
+        groups.join_subject(groups.group(key, messages), inbox) == Ok(Nil)
+      },
+      find: fn(key) { list.first(result.unwrap(groups.members(key), [])) },
+      release: fn(key, inbox) {
+        groups.leave_subject(groups.group(key, codec.int), inbox) == Ok(Nil)
+      },
+    )
+  let scope_group =
+    Way(
+      enter: fn(key, inbox, messages) {
+        scope.join_subject(scope.group(users, key, messages), inbox, 0)
+        == Ok(Nil)
+      },
+      find: fn(key) {
+        list.first(result.unwrap(scope.members(users, key), []))
+        |> result.map(fn(entry) { entry.pid })
+      },
+      release: fn(key, inbox) {
+        scope.leave_subject(scope.group(users, key, codec.int), inbox)
+        == Ok(Nil)
+      },
+    )
+  [global, group, scope_name(users), scope_group]
+}
+
+fn scope_name(users: scope.Scope(String, Int)) -> Way {
+  Way(
+    enter: fn(key, inbox, messages) {
+      scope.register_subject(scope.name(users, key, messages), inbox, 0)
+      == Ok(Nil)
+    },
+    find: fn(key) {
+      scope.lookup(users, key)
+      |> result.map(fn(entry) { entry.pid })
+      |> result.replace_error(Nil)
+    },
+    release: fn(key, _) { scope.unregister(users, key) == Ok(Nil) },
+  )
+}
+
+fn listed(way: Way, inbox: Subject(Int), messages: Codec(Int)) -> #(String, Pid) {
+  let key = tests.unique("key")
+  let assert True = way.enter(key, inbox, messages)
+  let assert Ok(relay) = way.find(key)
+  #(key, relay)
+}
+
+fn released(way: Way, inbox: Subject(Int)) -> Pid {
+  let #(key, relay) = listed(way, inbox, codec.int)
+  let assert True = way.release(key, inbox)
+  let assert Error(Nil) = way.find(key)
+  relay
+}
+
+fn reaches(relay: Pid, inbox: Subject(Int)) -> Bool {
+  let assert Ok(Nil) = messaging.send(messaging.remote(relay, codec.int), 7)
+  process.receive(inbox, within: 20_000) == Ok(7)
+}
+
+fn distinct(times: Int, make: fn() -> Pid) -> List(Pid) {
+  list.repeat(Nil, times) |> list.map(fn(_) { make() }) |> list.unique
+}
+
+pub fn a_kept_handle_reaches_its_subject_test() {
+  use way <- list.each(ways())
+  let inbox = process.new_subject()
+  let relay = released(way, inbox)
+  let assert True = reaches(relay, inbox)
+  let assert True = messaging.actor_pid(relay) == Ok(process.self())
+}
+
+// One relay also keeps the order between an old handle and a new one.
+pub fn later_names_and_groups_use_the_same_relay_test() {
+  let inbox = process.new_subject()
+  let all = ways()
+  let assert [_] =
+    list.append(all, all) |> list.map(released(_, inbox)) |> list.unique
+}
+
+pub fn another_subject_or_codec_gets_another_relay_test() {
+  use way <- list.each(ways())
+  let inbox = process.new_subject()
+  let relay = released(way, inbox)
+  let negated = codec.map(codec.int, int.negate, int.negate)
+  let assert False = listed(way, inbox, negated).1 == relay
+  let assert False = listed(way, process.new_subject(), codec.int).1 == relay
+  let assert True = reaches(relay, inbox)
+}
+
+pub fn new_subjects_leave_a_limited_number_of_relays_test() {
+  use way <- list.each(ways())
+  let inbox = process.new_subject()
+  let #(_, in_use) = listed(way, inbox, codec.int)
+  let relays = distinct(40, fn() { released(way, process.new_subject()) })
+  let #(ended, kept) = list.split(relays, 7)
+  let assert False = list.any(ended, process.is_alive)
+  let assert True = list.all(kept, process.is_alive)
+  let assert True = reaches(in_use, inbox)
+}
+
+pub fn a_name_that_erlang_removes_frees_its_relay_test() {
+  let assert [global, ..] = ways()
+  let inbox = process.new_subject()
+  let assert [_] = {
+    use <- distinct(3)
+    let #(key, relay) = listed(global, inbox, codec.int)
+    tests.unregister_global(tests.term(key))
+    relay
+  }
+}
+
+pub fn a_refusal_or_a_lost_name_leaves_the_relay_test() {
+  let assert [global, ..] = ways()
+  let inbox = process.new_subject()
+  let #(key, relay) = listed(global, inbox, codec.int)
+  let assert Ok(Nil) = registry.re_register(key, tests.collector())
+  let assert False = global.enter(key, inbox, codec.int)
+  let assert True = reaches(relay, inbox)
+
+  let #(key, again) = listed(global, inbox, codec.int)
+  tests.send_raw(again, tests.term(#(atom.create("global_name_conflict"), key)))
+  let assert True = again == relay && reaches(relay, inbox)
+}
+
+pub fn a_conflict_over_a_released_name_spares_the_owner_test() {
+  use way <- list.each(ways())
+  let inbox = process.new_subject()
+  let relay = released(way, inbox)
+  process.kill(relay)
+  let assert False = process.is_alive(relay)
+  let assert True = reaches(released(way, inbox), inbox)
+}
+
+pub fn an_idle_relay_exits_with_its_owners_reason_test() {
+  use way <- list.each(ways())
+  let found = process.new_subject()
+  let owner =
+    process.spawn_unlinked(fn() {
+      process.send(found, released(way, process.new_subject()))
+      process.sleep_forever()
+    })
+  let assert Ok(relay) = process.receive(found, within: 20_000)
+  let down =
+    process.new_selector()
+    |> process.select_specific_monitor(process.monitor(relay), fn(down) { down })
+  tests.exit_pid(owner, tests.term("tired"))
+  let assert Ok(process.ProcessDown(_, _, process.Abnormal(reason))) =
+    process.selector_receive(down, 20_000)
+  let assert True = reason == tests.term("tired")
+}
+
+pub fn a_reused_relay_takes_its_owner_along_test() {
+  let assert [global, ..] = ways()
+  let owner =
+    process.spawn_unlinked(fn() {
+      let inbox = process.new_subject()
+      released(global, inbox)
+      process.kill(listed(global, inbox, codec.int).1)
+      process.sleep_forever()
+    })
+  let assert Ok(Nil) =
+    tests.eventually(20_000, fn() { !process.is_alive(owner) })
+}
+
+pub fn an_owner_that_traps_a_conflict_keeps_its_other_names_test() {
+  let text = tests.unique("scope")
+  let users = scope.new(text, codec.string, codec.int)
+  let assert Ok(Nil) = scope.start(users)
+  let way = scope_name(users)
+  let inbox = process.new_subject()
+  let #(lost, relay) = listed(way, inbox, codec.int)
+  let #(kept, _) = listed(way, inbox, codec.int)
+  process.trap_exits(True)
+  let name = #(atom.create(text), lost)
+  tests.exit_pid(
+    relay,
+    tests.term(#(atom.create("name_conflict"), name, relay)),
+  )
+  let assert Ok(process.ExitMessage(from, process.Abnormal(_))) =
+    process.new_selector()
+    |> process.select_trapped_exits(fn(exit) { exit })
+    |> process.selector_receive(20_000)
+  let assert True = from == relay && way.find(kept) == Ok(relay)
+  let assert True = reaches(relay, inbox)
+}
