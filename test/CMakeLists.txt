@@ -114,9 +114,12 @@ remora_c_program(c_api_cases support/c_api_cases.c remora::service)
 if(TARGET remora::relink)
   remora_c_program(double_relinked examples/double_ei.c remora::relink)
   remora_c_program(ei_check_relinked support/ei_check.c remora::relink)
+  remora_c_program(ei_crash_relinked support/ei_crash.c remora::relink)
 endif()
 remora_c_program(ei_check support/ei_check.c remora::ei)
 target_compile_options(ei_check PRIVATE -pthread)
+remora_c_program(ei_crash support/ei_crash.c remora::ei)
+target_compile_options(ei_crash PRIVATE -pthread)
 
 # What the native rows of `make bench` start.
 add_executable(wide_service bench/wide/native/service.cpp)

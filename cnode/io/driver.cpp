@@ -60,6 +60,8 @@ struct driver::session : std::enable_shared_from_this<session> {
   asio::steady_timer last_words;  // running once it is hung up, or broken and not read
   asio::steady_timer write_retry;
   std::string if_unanswered; // What a close means, from a plain dial until the peer's first byte.
+  std::weak_ptr<guest_writer> guest;
+  bool is_lent = false;
   bool will_retry_write = false;
   bool waiting_to_write = false;
   bool hung_up = false;
@@ -68,6 +70,18 @@ struct driver::session : std::enable_shared_from_this<session> {
   base::time_point last_read;
   int stream_reads = 0;      // in a row
   std::uint64_t written = 0; // by all sessions, at the last read
+
+  void tell_guest(guest_writer::progress made) const {
+    if (auto const told = guest.lock()) told->node_wrote(made);
+  }
+
+  // Only a socket whose output is being checked is lent, or a stall would go unnoticed.
+  void lend() {
+    auto const borrower = guest.lock();
+    if (!borrower || !stream.is_plain() || output == os::tcp_output::empty) return;
+    is_lent = true;
+    borrower->lend(stream.socket().native_handle());
+  }
 
   // After a read of this size: may the next one wait?
   bool streams(std::size_t count, base::time_point at, std::uint64_t written_now) {
@@ -348,6 +362,7 @@ asio::awaitable<void> driver::read_loop(session_ptr s) {
     }
     settle();
     for (int round = 0; round < read_soon_rounds && read_soon(*s); ++round) settle();
+    if (auto const guest = s->guest.lock(); guest && guest->has_written()) ++writes_;
     gathers = s->streams(count, now(), writes_);
   }
   co_await await_end(std::move(s), {});
@@ -405,6 +420,7 @@ void driver::check_outputs() {
   next_output_check_.reset();
   for (auto const& [id, s] : sessions_) {
     if (s->output == empty) continue;
+    take_from_guest(*s);
     auto const socket = s->stream.socket().native_handle();
     bool const was_stalled = s->output == stalled;
     if (was_stalled) os::push_output(socket);
@@ -437,7 +453,22 @@ void driver::flush_id(node::connection_id id) {
 
 stream* driver::find_stream(node::connection_id id) {
   auto const found = sessions_.find(id);
-  return found != sessions_.end() ? &found->second->stream : nullptr;
+  return found != sessions_.end() && found->second->guest.expired() ? &found->second->stream : nullptr;
+}
+
+int driver::admit_guest(node::connection_id id, std::weak_ptr<guest_writer> guest) {
+  auto const found = sessions_.find(id);
+  if (found == sessions_.end()) return -1;
+  found->second->guest = std::move(guest);
+  return found->second->stream.socket().native_handle();
+}
+
+void driver::take_from_guest(session& s) {
+  auto const guest = std::exchange(s.is_lent, false) ? s.guest.lock() : nullptr;
+  if (!guest) return;
+  auto const writes = guest->take_back();
+  core_.count_written(s.id, writes.signals, writes.bytes);
+  if (auto* const wire = core_.connection(s.id)) wire->out().push_ahead(writes.unwritten.view());
 }
 
 // Writes at once what the socket takes; only when it takes no more does anybody wait for it.
@@ -447,11 +478,17 @@ void driver::flush(session& s) {
 }
 
 void driver::write_what_fits(session& s) {
+  using enum guest_writer::progress;
   while (true) {
+    take_from_guest(s);
     auto* const wire = core_.connection(s.id);
     if (wire == nullptr) break;
     auto const parts = wire->out().gather();
-    if (parts.empty()) break;
+    if (parts.empty()) {
+      if (!s.hung_up) s.lend();
+      s.tell_guest(all);
+      break;
+    }
     std::array<asio::const_buffer, dist::outbox::parts_max> buffers;
     for (std::size_t i = 0; i < parts.size(); ++i)
       buffers[i] = asio::buffer(parts[i].data(), parts[i].size());
@@ -462,6 +499,7 @@ void driver::write_what_fits(session& s) {
       if (s.output == os::tcp_output::empty) s.output = os::tcp_output::in_flight;
       if (!next_output_check_) next_output_check_ = core_.now() + output_check_period;
       core_.written(s.id, count, now());
+      s.tell_guest(some);
     }
     if (ec == asio::error::would_block || ec == asio::error::try_again) {
       if (!std::exchange(s.waiting_to_write, true))
@@ -469,6 +507,7 @@ void driver::write_what_fits(session& s) {
       return retry_write_later(s);
     }
     if (ec) { // the read loop hears of the same error; a hung-up one ends here
+      s.tell_guest(failed);
       if (s.hung_up) return finish(s);
       if (!core_.reading_wanted(s.id)) end_unread(s, describe(ec));
       return;
@@ -542,6 +581,7 @@ void driver::finish(session& s) {
   if (found == sessions_.end()) return;
   auto const keep = found->second;
   sessions_.erase(found);
+  take_from_guest(*keep);
   keep->hung_up = true;
   keep->last_words.cancel();
   keep->write_retry.cancel();

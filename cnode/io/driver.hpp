@@ -5,6 +5,7 @@
 #include "dist/kind.hpp"
 #include "io/dns.hpp"
 #include "io/epmd.hpp"
+#include "io/guest_writer.hpp"
 #include "io/standby_writer.hpp"
 #include "io/stream.hpp"
 #include "io/tls.hpp"
@@ -58,6 +59,9 @@ public:
   void stop(); // accepts nothing more; open sessions are for the core to hang up
   bool idle() const { return sessions_.empty(); }
   std::optional<base::duration> round_trip(node::connection_id id) const; // as the kernel measures it
+  // Returns the connection's socket, which is open for as long as its peer is up, or -1.
+  int admit_guest(node::connection_id id, std::weak_ptr<guest_writer> guest);
+  void flush_id(node::connection_id id);
 
 private:
   struct session;
@@ -88,7 +92,7 @@ private:
   void flush(session& s);
   void write_what_fits(session& s);
   void retry_write_later(session& s);
-  void flush_id(node::connection_id id);
+  void take_from_guest(session& s);
   io::stream* find_stream(node::connection_id id);
   void end_unread(session& s, std::string why);
   void hang_up(node::connection_id id);

@@ -33,6 +33,7 @@ public:
 
   tcp::socket& socket() { return socket_; }
   bool is_open() const { return socket_.is_open(); }
+  bool is_plain() const { return !tls_; }
 
   using read_result = std::tuple<error_code, std::size_t>;
   asio::awaitable<read_result> async_read_some(std::span<std::uint8_t> room) {

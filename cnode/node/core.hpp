@@ -98,6 +98,7 @@ public:
   void closed(connection_id id, std::string why, base::time_point now, std::string_view word = {});
   dist::connection* connection(connection_id id); // nullptr when the node has given it up
   void written(connection_id id, std::size_t count, base::time_point now);
+  void count_written(connection_id id, std::uint64_t signals, std::uint64_t bytes); // They had no outbox.
   void wake(base::time_point now);
   std::optional<base::time_point> next_deadline() const;
   std::vector<effect> take_effects() { return std::exchange(effects_, {}); }

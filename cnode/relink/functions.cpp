@@ -13,8 +13,8 @@
 //    send no exit signal to a linked program.
 //  - Threads: The node's thread keeps the program alive after pthread_exit in main.
 //  - fork: A child can use inherited connections while its parent lives, but not a published listening socket. It
-//    finishes a message that it has begun to send, even with O_NONBLOCK, and ends the connection if it times out or
-//    dies meanwhile. Become a daemon before ei_publish and ei_connect.
+//    ends the connection if it dies while it hands a message to the node. Become a daemon before ei_publish and
+//    ei_connect.
 //  - The listening socket: A node has one. ei_publish, or else the first ei_accept, replaces the descriptor with a
 //    local socket of the same number. Call getsockname before the replacement, and epoll_ctl after it. Its port is
 //    free a moment after close.

@@ -25,7 +25,8 @@ node::task<> pause_within(node::self me, c_api::deadline until) {
 
 relay::relay(cli::settings const& settings)
     : node_(c_api::make_node(settings)), parts_(*node_->service.parts_),
-      access_(new node_access{*node_, parts_.context, [this](auto const& work) { parts_.enter(work); }}),
+      access_(new node_access{*node_, parts_.context, parts_.driver,
+                              [this](auto const& work) { parts_.enter(work); }}),
       listener_(parts_.context) {
   parts_.core.divert_signals(std::bind_front(&relay::divert, this));
   parts_.core.observe_peers([this](node::effect const& e) {

@@ -11,7 +11,8 @@ target_link_libraries(remora_ei PUBLIC remora_cli PRIVATE $<BUILD_INTERFACE:remo
 
 # The linker redirects these functions to functions.cpp and transfer.cpp, wherever -lei stands on the command line.
 set(replaced connect connect_tmo publish publish_tmo accept accept_tmo
-  connect_host_port connect_host_port_tmo xconnect_host_port xconnect_host_port_tmo writev_fill_ctx_t__ read_fill_ctx_t__)
+  connect_host_port connect_host_port_tmo xconnect_host_port xconnect_host_port_tmo
+  write_fill_ctx_t__ writev_fill_ctx_t__ read_fill_ctx_t__)
 # These would connect without remora, and so without TLS. They have no replacement, so a program that calls one does not link.
 set(refused xconnect xconnect_tmo connect_init_ussi connect_xinit_ussi)
 string(JOIN ",--wrap=ei_" REMORA_EI_WRAP -Wl,--undefined=__wrap_ei_connect,--undefined=__wrap_ei_read_fill_ctx_t__

@@ -1,5 +1,5 @@
-// Replaces the two functions of ei_portio.c through which ei writes and reads every frame, so that no timeout, thread
-// or mode of the descriptor can cut a frame in two. Both return 0 or an errno.
+// Replaces the functions of ei_portio.c through which ei writes and reads every frame, so that no timeout, thread
+// or mode of the descriptor can cut a frame in two. They return 0 or an errno.
 #include "c_api/call.hpp"
 #include "relink/local_socket.hpp"
 #include "relink/send_queue.hpp"
@@ -32,6 +32,19 @@ int as_errno(Call call) {
   }
   if (error != 0) errno = error;
   return error;
+}
+
+// `write_by_ei` serves descriptors that are not the node's.
+template <class Write>
+int write_frame(int descriptor, std::span<iovec const> frame, unsigned ms, Write write_by_ei) {
+  return as_errno([&] {
+    auto const queue = send_queue::find(descriptor);
+    // ei would raise SIGPIPE. Over TCP a program gets an error first, but not over a local socket.
+    if (!queue) return is_broken(descriptor) ? EPIPE : write_by_ei();
+    if (ms == EI_SCLBK_INF_TMO) return queue->send(descriptor, frame, std::nullopt);
+    ::fcntl(descriptor, F_SETFL, ::fcntl(descriptor, F_GETFL) & ~O_NONBLOCK); // ei leaves it blocking too.
+    return queue->send(descriptor, frame, std::chrono::milliseconds(ms));
+  });
 }
 
 // It behaves as read() does. But a thread that sleeps in read() also wakes whenever the node takes what it has sent.
@@ -82,17 +95,18 @@ int __real_ei_writev_fill_ctx_t__(ei_socket_callbacks*, void*, iovec const*, int
 
 int __wrap_ei_writev_fill_ctx_t__(ei_socket_callbacks* callbacks, void* context, iovec const* parts,
                                   int count, ssize_t* size, unsigned ms) {
-  return as_errno([&] {
-    int const descriptor = descriptor_of(callbacks, context);
-    auto const queue = send_queue::find(descriptor);
-    // ei would raise SIGPIPE. Over TCP a program gets an error first, but not over a local socket.
-    if (!queue && is_broken(descriptor)) return EPIPE;
-    if (!queue) return __real_ei_writev_fill_ctx_t__(callbacks, context, parts, count, size, ms);
-    std::span const frame(parts, static_cast<std::size_t>(count));
-    if (ms == EI_SCLBK_INF_TMO) return queue->send(descriptor, frame, std::nullopt);
-    ::fcntl(descriptor, F_SETFL, ::fcntl(descriptor, F_GETFL) & ~O_NONBLOCK); // ei leaves it blocking too.
-    return queue->send(descriptor, frame, std::chrono::milliseconds(ms));
+  return write_frame(descriptor_of(callbacks, context), {parts, static_cast<std::size_t>(count)}, ms, [&] {
+    return __real_ei_writev_fill_ctx_t__(callbacks, context, parts, count, size, ms);
   });
+}
+
+int __real_ei_write_fill_ctx_t__(ei_socket_callbacks*, void*, char const*, ssize_t*, unsigned);
+
+int __wrap_ei_write_fill_ctx_t__(ei_socket_callbacks* callbacks, void* context, char const* bytes,
+                                 ssize_t* size, unsigned ms) {
+  iovec const whole{const_cast<char*>(bytes), static_cast<std::size_t>(*size)};
+  return write_frame(descriptor_of(callbacks, context), {&whole, 1}, ms,
+                     [&] { return __real_ei_write_fill_ctx_t__(callbacks, context, bytes, size, ms); });
 }
 
 int __wrap_ei_read_fill_ctx_t__(ei_socket_callbacks* callbacks, void* context, char* bytes, ssize_t* size,

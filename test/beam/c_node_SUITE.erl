@@ -12,7 +12,8 @@ cases() ->
      small_sends_wait, bursts_keep_order, calls_follow_sends, threads_share_messages, sends_fail, send_after_stop,
      memory_is_returned, any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options,
      ei_connects_to_ports, relinked_port_needs_a_certificate, relinked_frames_stay_whole,
-     relinked_sends_give_up, ei_registers_globally].
+     relinked_sends_give_up, ei_registers_globally, sends_outlast_a_crash, tls_sends_outlast_a_crash,
+     a_hung_peer_gets_what_was_sent].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
 
@@ -210,6 +211,72 @@ relinked_sends_give_up(Config) ->
         ?assertEqual({line, <<"stalled">>}, Stalled),
         finish(Vm, Reader, Program)
     end).
+
+%% ei alone cuts frames if threads or a limit meet a full socket, so it runs only the first two.
+sends_outlast_a_crash(Config) ->
+    Vm = peer(1, Config),
+    [crash(Config, Vm, ei_crash, "", Row) || Row <- lists:sublist(crashes(), 2)],
+    [crash(Config, Vm, ei_crash_relinked, "", Row) || Row <- crashes()],
+    ok.
+
+tls_sends_outlast_a_crash(Config) ->
+    Certificate = authority:issue(authority(Config), "node", #{}),
+    with_vm(Config, #{tls => Certificate}, fun(Vm) ->
+        [crash(Config, Vm, ei_crash_relinked, tls_option(Certificate), Row) || Row <- crashes()]
+    end).
+
+%% Each row has the arguments of ei_crash.c. The signals are SIGKILL, SIGABRT and SIGSEGV.
+crashes() ->
+    [[10, 2_000, none, one, 9], [6_000_000, 2, none, one, 6], [10, 1, none, one, 11],
+     [100_000, 30, nonblocking, threads, 0], [100_000, 30, timeout, child, 9]].
+
+crash(Config, Vm, Program, Options, Row) ->
+    {Counter, Started} = start_crash(Config, Vm, Program, Options, Row),
+    await_count(Vm, Counter, Started).
+
+%% The last two messages are larger than the kernel's buffer, so their sends fail after they have begun.
+a_hung_peer_gets_what_was_sent(Config) ->
+    with_vm(Config, #{}, fun(Vm) ->
+        [begin
+             {Counter, Program} = start_crash(Config, Vm, ei_crash_relinked, "", Row),
+             {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
+             remora_ct:freeze(Vm),
+             _ = os:cmd("kill -USR1 " ++ integer_to_list(maps:get(os_pid, Program))),
+             Line = remora_ct:await_line(Program, ?WAIT),
+             remora_ct:thaw(Vm),
+             case Line of
+                 {line, <<"stalled">>} -> await_count(Vm, Counter, Program);
+                 {line, Sent} -> await_count(Vm, Counter, Program, Sent)
+             end
+         end || Row <- [[1_000, 0, timeout, gives_up, 9], [300_000, 0, nonblocking, gives_up, 9],
+                        [300_000, 2, nonblocking, retries, 9], [20_000_000, 2, timeout, retries, 9],
+                        [20_000_000, 2, nonblocking, retries, 9]]]
+    end).
+
+start_crash(Config, Vm = #{node := Node}, Program, Options, Row) ->
+    Name = remora_ct:unique("counter"),
+    Counter = serve(Vm, Name, fun() ->
+        receive {sent, From, Count} -> count_after_exit(From, Count) end
+    end),
+    Arguments = [lists:concat([One]) || One <- [Node, Name | Row]],
+    {Counter, start(Config, Program, Arguments, Options)}.
+
+count_after_exit(Node, Count) ->
+    wait_until(fun() -> not lists:member(Node, nodes(connected)) end, ?WAIT),
+    Take = fun Take() -> receive {Sender, N, _} -> [{Sender, N} | Take()] after 0 -> [] end end,
+    Got = Take(),
+    ?assertEqual(Count, length(Got)),
+    [?assert(Numbers =:= lists:seq(1, length(Numbers)))
+     || Sender <- proplists:get_keys(Got), Numbers <- [proplists:get_all_values(Sender, Got)]].
+
+await_count(Vm, Counter, Program) ->
+    {line, Sent} = remora_ct:await_line(Program, ?WAIT),
+    await_count(Vm, Counter, Program, Sent).
+
+await_count(Vm, Counter, Program = #{node := Node}, Sent) ->
+    rcall(Vm, erlang, send, [Counter, {sent, Node, binary_to_integer(Sent)}]),
+    await(Vm, Counter),
+    remora_ct:stop(Program).
 
 relinked_is_hidden(Config) ->
     Program = #{node := Node} = start_double(Config, ""),
