@@ -18,10 +18,12 @@ namespace remora::relink {
 
 namespace {
 
-constexpr int recheck_ms = 5; // No event tells a sender that its descriptor was closed, or its parent has died.
+constexpr int recheck_ms =
+    5; // No event tells a sender that its descriptor was closed, or its parent has died.
 // A descriptor that does not block waits so long for a peer that has stopped reading in the middle of a frame.
 constexpr base::duration begun_patience = std::chrono::milliseconds(500);
-constexpr std::array<std::uint8_t, 16U << 10U> ticks{}; // Empty frames, which a local socket takes all or none of.
+constexpr std::array<std::uint8_t, 16U << 10U>
+    ticks{}; // Empty frames, which a local socket takes all or none of.
 
 enum class phase : std::uint8_t { idle, offered, withdrawn, begun };
 

@@ -144,7 +144,7 @@ open_door(Ack, Owner, Key, Forward) ->
     ok = remora_broadcast_server:watch_relay(self()),
     Door = claim(Key, #{owner => monitor(process, Owner), pid => Owner, forward => Forward,
                         claims => remora_relay_claims:new(Owner, Forward),
-                        newest_name => none, adopted_for => none, was_member => false,
+                        newest_name => none, adopted_for => none, recorded_by => none,
                         busy => atomics:new(1, []), dropped => 0,
                         logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS}),
     ok = Ack({ok, self()}),
@@ -222,14 +222,14 @@ claim(Claim, #{claims := Claims} = Door) ->
         _ -> Next
     end.
 
+%% A restarted server has no bypasses.
 -spec record_member(map()) -> map().
-record_member(#{was_member := true} = Door) ->
-    Door;
-record_member(#{forward := {forward, Decode, Send}, busy := Busy} = Door) ->
-    Kinds = lists:map(fun remora_broadcast_mailboxes:kind/1, [get(?OWNER), self()]),
-    _ = lists:member(off_heap, Kinds)
+record_member(#{forward := {forward, Decode, Send}, busy := Busy, recorded_by := Last} = Door) ->
+    Server = whereis(remora_broadcast_server),
+    IsOffHeap = fun(Pid) -> remora_broadcast_mailboxes:kind(Pid) =:= off_heap end,
+    _ = Server =:= Last orelse lists:any(IsOffHeap, [get(?OWNER), self()])
         orelse remora_broadcast_server:add_bypass(self(), {Decode, Send, Busy}),
-    Door#{was_member := true}.
+    Door#{recorded_by := Server}.
 
 %% A conflict over a name that was released must not reach the owner.
 -spec with_claims(remora_relay_claims:claims(), map()) -> map().
