@@ -78,9 +78,9 @@ struct driver::session : std::enable_shared_from_this<session> {
   // Only a socket whose output is being checked is lent, or a stall would go unnoticed.
   void lend() {
     auto const borrower = guest.lock();
-    if (!borrower || !stream.is_plain() || output == os::tcp_output::empty) return;
+    if (!borrower || output == os::tcp_output::empty) return;
     is_lent = true;
-    borrower->lend(stream.socket().native_handle());
+    borrower->lend(stream);
   }
 
   // After a read of this size: may the next one wait?

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/bytes.hpp"
+#include "io/stream.hpp"
 
 #include <cstdint>
 
@@ -18,9 +19,9 @@ public:
   enum class progress : std::uint8_t { some, all, failed };
 
   virtual ~guest_writer() = default;
-  virtual void lend(int socket) = 0; // Never under TLS.
-  virtual writes take_back() = 0;    // The guest has stopped writing when it returns.
-  virtual bool has_written() = 0;    // Since the last call.
+  virtual void lend(stream&) = 0;
+  virtual writes take_back() = 0; // The guest has stopped writing when it returns.
+  virtual bool has_written() = 0; // Since the last call.
   virtual void node_wrote(progress) = 0;
 };
 

@@ -169,6 +169,7 @@ std::string describe(error_code const& ec) {
 }
 
 std::size_t stream::read_records(std::span<std::uint8_t> room, error_code& ec) {
+  std::lock_guard const hold(tls_->lock);
   auto* const ssl = tls_->ssl.get();
   std::size_t total = 0;
   do {
@@ -207,6 +208,7 @@ asio::awaitable<stream::read_result> stream::read_when_ready(std::span<std::uint
 
 // After would_block OpenSSL wants the same bytes again, and at least as many. They are: the outbox only grows at its end.
 std::size_t stream::write_records(std::span<asio::const_buffer const> parts, error_code& ec) {
+  std::lock_guard const hold(tls_->lock);
   auto* const ssl = tls_->ssl.get();
   pieces left(parts);
   std::size_t total = 0;
@@ -241,6 +243,7 @@ asio::awaitable<error_code> stream::write_all(std::string_view text) {
 
 void stream::end_writing() {
   if (tls_) {
+    std::lock_guard const hold(tls_->lock);
     SSL_shutdown(tls_->ssl.get()); // our last word; nobody waits for the answer
     ERR_clear_error();
   }

@@ -12,6 +12,7 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <span>
 #include <string>
 #include <string_view>
@@ -67,6 +68,7 @@ private:
   struct records {
     explicit records(ssl_ptr done) : ssl(std::move(done)) {}
     ssl_ptr ssl;
+    std::mutex lock; // Another thread may write while the node reads (guest_writer.hpp).
     // A peer may want another handshake on an old connection (OTP does after 2^28 records of TLS 1.2): then
     // reading may have to write first, and the other way round.
     bool read_wants_write = false;

@@ -32,7 +32,7 @@ public:
   void take_written(); // Sends what the program has handed over, and counts what it has written itself.
   void peer_lost();
 
-  void lend(int socket) override { sent_->direct().lend(socket); }
+  void lend(io::stream& lent) override { sent_->direct().lend(lent); }
   writes take_back() override;
   bool has_written() override { return sent_->direct().has_written(); }
   void node_wrote(progress made) override;

@@ -4,6 +4,7 @@
 #include "etf/ei.hpp"
 
 #include <array>
+#include <csignal>
 #include <linux/sock_diag.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -19,6 +20,22 @@ std::size_t charge_for(std::size_t frame_bytes) { return frame_bytes + frame_byt
 
 base::bytes_view view_of(iovec const& part) {
   return {static_cast<std::uint8_t const*>(part.iov_base), part.iov_len};
+}
+
+// OpenSSL calls write(), whose SIGPIPE must not reach the program.
+void write_records(io::stream& to, dist::outbox& from) {
+  sigset_t pipe;
+  sigset_t before;
+  sigemptyset(&pipe);
+  sigaddset(&pipe, SIGPIPE);
+  pthread_sigmask(SIG_BLOCK, &pipe, &before);
+  std::vector<io::asio::const_buffer> parts;
+  for (auto const part : from.gather()) parts.emplace_back(part.data(), part.size());
+  io::error_code ec;
+  from.written(to.write_some(parts, ec));
+  timespec const no_wait{};
+  if (ec == io::asio::error::broken_pipe) sigtimedwait(&pipe, nullptr, &no_wait);
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 } // namespace
@@ -59,7 +76,7 @@ direct_writer::written direct_writer::write(std::span<iovec const> frame) {
   if (frame.size() != 2 || frame[0].iov_len <= head_bytes) return written::nothing;
   auto const size = frame[0].iov_len + frame[1].iov_len;
   std::unique_lock hold(lock_);
-  if (socket_ < 0 || size > frame_bytes_max_) return written::nothing;
+  if (stream_ == nullptr || size > frame_bytes_max_) return written::nothing;
   hold.unlock(); // The node does not wait for the validation.
   auto head = view_of(frame[0]).subspan(head_bytes);
   auto body = view_of(frame[1]);
@@ -67,7 +84,7 @@ direct_writer::written direct_writer::write(std::span<iovec const> frame) {
     auto const control = etf::take_from_ei(head);
     auto const message = etf::take_from_ei(body);
     hold.lock();
-    if (socket_ < 0 || !head.empty() || !reserve(size)) return written::nothing;
+    if (stream_ == nullptr || !head.empty() || !reserve(size)) return written::nothing;
     out_.push(0, etf::view(control).bytes(), message);
   } catch (etf::invalid_term const&) {
     return written::nothing;
@@ -76,7 +93,8 @@ direct_writer::written direct_writer::write(std::span<iovec const> frame) {
 }
 
 bool direct_writer::reserve(std::size_t frame_bytes) {
-  if (buffer_.used + charge_for(frame_bytes) > buffer_.size) buffer_ = send_buffer::of(socket_);
+  if (buffer_.used + charge_for(frame_bytes) > buffer_.size)
+    buffer_ = send_buffer::of(stream_->socket().native_handle());
   if (!buffer_.has_room_for(frame_bytes)) return false;
   buffer_.used += charge_for(frame_bytes);
   return true;
@@ -84,14 +102,17 @@ bool direct_writer::reserve(std::size_t frame_bytes) {
 
 direct_writer::written direct_writer::write_pushed() {
   has_written_ = true;
-  auto const count = write_some(socket_, out_);
+  auto const size = out_.bytes();
+  if (stream_->is_plain())
+    write_some(stream_->socket().native_handle(), out_);
+  else
+    write_records(*stream_, out_);
   auto rest = take_pushed();
-  if (count <= 0) return written::nothing;
   ++writes_.signals;
-  writes_.bytes += static_cast<std::size_t>(count);
+  writes_.bytes += size - rest.size();
   if (rest.empty()) return written::all;
   writes_.unwritten = std::move(rest);
-  socket_ = -1;
+  stream_ = nullptr;
   return written::part;
 }
 
@@ -103,22 +124,22 @@ base::buffer direct_writer::take_pushed() {
   return rest;
 }
 
-void direct_writer::lend(int socket) {
+void direct_writer::lend(io::stream& lent) {
   std::lock_guard const hold(lock_);
-  if (!is_closed_) socket_ = socket;
+  if (!is_closed_) stream_ = &lent;
   buffer_ = {};
 }
 
 io::guest_writer::writes direct_writer::take_back() {
   std::lock_guard const hold(lock_);
-  socket_ = -1;
+  stream_ = nullptr;
   return std::exchange(writes_, {});
 }
 
 void direct_writer::close() {
   std::lock_guard const hold(lock_);
   is_closed_ = true;
-  socket_ = -1;
+  stream_ = nullptr;
 }
 
 } // namespace remora::relink

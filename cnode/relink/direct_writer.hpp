@@ -31,10 +31,11 @@ public:
 
   direct_writer(std::uint64_t peer_flags, std::size_t frame_bytes_max);
 
-  // After `part`, the node has to take the socket back. It also gets each frame that is not valid.
+  // After `part`, which includes an error, the node has to take the socket back and finish the frame.
+  // The result is `nothing` for a frame that is not valid, which the node then reports.
   written write(std::span<iovec const> frame);
 
-  void lend(int socket);
+  void lend(io::stream& lent);
   io::guest_writer::writes take_back();
   bool has_written() { return has_written_.exchange(false); }
   void close(); // Nothing is lent from now on.
@@ -48,7 +49,7 @@ private:
   std::atomic<bool> has_written_ = false;
   std::mutex lock_; // It guards all that follows.
   dist::outbox out_{{}};
-  int socket_ = -1;
+  io::stream* stream_ = nullptr;
   bool is_closed_ = false;
   send_buffer buffer_; // An estimate, which is never emptier than the kernel's.
   io::guest_writer::writes writes_;

@@ -221,8 +221,10 @@ sends_outlast_a_crash(Config) ->
 
 tls_sends_outlast_a_crash(Config) ->
     Certificate = authority:issue(authority(Config), "node", #{}),
+    Tls = tls_option(Certificate),
     with_vm(Config, #{tls => Certificate}, fun(Vm) ->
-        [crash(Config, Vm, ei_crash_relinked, tls_option(Certificate), Row) || Row <- crashes()]
+        [crash(Config, Vm, ei_crash_relinked, Tls, Row) || Row <- crashes()],
+        hang_and_crash(Config, Vm, Tls, [20_000_000, 2, timeout, retries, 9])
     end).
 
 %% Each row has the arguments of ei_crash.c. The signals are SIGKILL, SIGABRT and SIGSEGV.
@@ -234,24 +236,24 @@ crash(Config, Vm, Program, Options, Row) ->
     {Counter, Started} = start_crash(Config, Vm, Program, Options, Row),
     await_count(Vm, Counter, Started).
 
-%% The last two messages are larger than the kernel's buffer, so their sends fail after they have begun.
+%% The last two sizes exceed the kernel's buffer, so those sends fail after they have begun.
 a_hung_peer_gets_what_was_sent(Config) ->
-    with_vm(Config, #{}, fun(Vm) ->
-        [begin
-             {Counter, Program} = start_crash(Config, Vm, ei_crash_relinked, "", Row),
-             {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
-             remora_ct:freeze(Vm),
-             _ = os:cmd("kill -USR1 " ++ integer_to_list(maps:get(os_pid, Program))),
-             Line = remora_ct:await_line(Program, ?WAIT),
-             remora_ct:thaw(Vm),
-             case Line of
-                 {line, <<"stalled">>} -> await_count(Vm, Counter, Program);
-                 {line, Sent} -> await_count(Vm, Counter, Program, Sent)
-             end
-         end || Row <- [[1_000, 0, timeout, gives_up, 9], [300_000, 0, nonblocking, gives_up, 9],
-                        [300_000, 2, nonblocking, retries, 9], [20_000_000, 2, timeout, retries, 9],
-                        [20_000_000, 2, nonblocking, retries, 9]]]
-    end).
+    Rows = [[1_000, 0, timeout, gives_up, 9], [300_000, 0, nonblocking, gives_up, 9],
+            [300_000, 2, nonblocking, retries, 9], [20_000_000, 2, timeout, retries, 9],
+            [20_000_000, 2, nonblocking, retries, 9]],
+    with_vm(Config, #{}, fun(Vm) -> [hang_and_crash(Config, Vm, "", Row) || Row <- Rows] end).
+
+hang_and_crash(Config, Vm, Options, Row) ->
+    {Counter, Program} = start_crash(Config, Vm, ei_crash_relinked, Options, Row),
+    {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
+    remora_ct:freeze(Vm),
+    _ = os:cmd("kill -USR1 " ++ integer_to_list(maps:get(os_pid, Program))),
+    Line = remora_ct:await_line(Program, ?WAIT),
+    remora_ct:thaw(Vm),
+    case Line of
+        {line, <<"stalled">>} -> await_count(Vm, Counter, Program);
+        {line, Sent} -> await_count(Vm, Counter, Program, Sent)
+    end.
 
 start_crash(Config, Vm = #{node := Node}, Program, Options, Row) ->
     Name = remora_ct:unique("counter"),
