@@ -2,6 +2,7 @@
 
 #include "dist/flags.hpp"
 #include "etf/ei.hpp"
+#include "etf/invalid_term.hpp"
 
 #include <array>
 #include <csignal>
