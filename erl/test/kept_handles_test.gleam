@@ -2,7 +2,6 @@
 
 import gleam/erlang/atom
 import gleam/erlang/process.{type Pid, type Subject}
-import gleam/int
 import gleam/list
 import gleam/result
 import remora/codec.{type Codec}
@@ -119,7 +118,8 @@ pub fn another_subject_or_codec_gets_another_relay_test() {
   use way <- list.each(ways())
   let inbox = process.new_subject()
   let relay = released(way, inbox)
-  let negated = codec.map(codec.int, int.negate, int.negate)
+  let negate = fn(number) { 0 - number }
+  let negated = codec.map(codec.int, negate, negate)
   let assert False = listed(way, inbox, negated).1 == relay
   let assert False = listed(way, process.new_subject(), codec.int).1 == relay
   let assert True = reaches(relay, inbox)
@@ -130,7 +130,7 @@ pub fn new_subjects_leave_a_limited_number_of_relays_test() {
   let inbox = process.new_subject()
   let #(_, in_use) = listed(way, inbox, codec.int)
   let relays = distinct(40, fn() { released(way, process.new_subject()) })
-  let #(ended, kept) = list.split(relays, 7)
+  let #(ended, kept) = #(list.take(relays, 7), list.drop(relays, 7))
   let assert False = list.any(ended, process.is_alive)
   let assert True = list.all(kept, process.is_alive)
   let assert True = reaches(in_use, inbox)
