@@ -1,5 +1,7 @@
 #include "global/holder_lookup.hpp"
 
+#include "base/node_name.hpp"
+
 #include <utility>
 
 namespace remora::global {
@@ -28,10 +30,17 @@ bool holder_lookup::heard(etf::view message) {
   for (auto const& name : names_) {
     auto const item = holders ? holders->next() : std::nullopt;
     if (!item) break;
-    if (auto const pid = item->as_pid(); pid && pid->node == answer->subject)
+    if (auto const pid = item->as_pid();
+        pid && (pid->node == answer->subject || may_be_unreachable(pid->node)))
       holders_.insert_or_assign(name, *pid);
   }
   return true;
+}
+
+// A member's row of any other process may be one that has just been released.
+bool holder_lookup::may_be_unreachable(etf::atom const& node) const {
+  return s_.opts.only_dials && !s_.nodes.is_known(node) &&
+         base::host_of(node.text()) != base::host_of(s_.us.text());
 }
 
 void holder_lookup::gone(etf::atom const& member) {

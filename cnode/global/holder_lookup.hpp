@@ -2,6 +2,8 @@
 //
 // After a loss, the companion can miss a write for a VM that is still its member, because that VM's companion made it.
 // `register` would then replace the holder without a conflict. The members are asked while they are locked.
+//
+// A node that only dials always asks, because it misses the writes of other such nodes. A member then answers for them too.
 #pragma once
 
 #include "global/names.hpp"
@@ -29,6 +31,8 @@ public:
   void forget(etf::view name); // A write of this round replaces the row.
 
 private:
+  bool may_be_unreachable(etf::atom const& node) const;
+
   state& s_;
   queries<etf::atom> asked_{s_, rpc_server};
   std::set<etf::atom> awaited_;

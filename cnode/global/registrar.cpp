@@ -152,7 +152,8 @@ void registrar::look_up() {
 
 std::vector<etf::term> registrar::doubted_names() const {
   std::vector<etf::term> names;
-  if (!s_.nodes.app() || !s_.missing_rows.are_possible(s_.now()) || !gone_.empty()) return names;
+  bool const has_had_loss = s_.nodes.app() && s_.missing_rows.are_possible(s_.now());
+  if (!(has_had_loss || s_.opts.only_dials) || !gone_.empty()) return names;
   for (std::size_t i = 0; i < due_; ++i) {
     auto const& r = queue_[i];
     if (r.wanted == request::what::register_name && (r.is_repeat || s_.names().find(*r.name) == nullptr))

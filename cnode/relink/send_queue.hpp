@@ -1,5 +1,5 @@
 // Carries whole frames from the program's threads and forked children to the peer, one at a time. As with ei, a send
-// succeeds only when the kernel has all of its frame for the peer, so a crash loses none.
+// succeeds only when the kernel has all of its frame for the peer, so it outlives a crash.
 //
 // A sender writes the frame itself if it can (direct_writer.hpp). Otherwise it hands it to the node through the local
 // socket, and waits:

@@ -90,6 +90,9 @@ joins_a_cluster(Config) ->
          await_entries(Vm, Hub)
      end || Vm <- Vms],
     [await_entries(Vm, Late) || Vm <- [First, Second]],
+    [Rival] = rcall(Second, shimnode, spawn_idle, [1]),
+    ?assertMatch({error, {taken, _}},
+                 rcall(Second, remora_registry, register, [host_cluster:app_name(2), Rival])),
     Companions = [atom_to_binary(host_cluster:name(I)) || I <- [1, 2, 3, 4]],
     [wait_until(fun() -> Companions -- alive(Vm) =:= [] end, ?WAIT) || Vm <- Vms],
     %% Only datagrams carry an event.

@@ -15,6 +15,9 @@
 -define(TICKTIME_MAX, 100_000_000). % The companion's limit, in seconds.
 -define(ONE_PORT, "this VM dials every node at one port, so it cannot reach the companions of other hosts; add the flag "
                   "-epmd_module remora_no_epmd to every VM").
+-define(NO_LISTENER, "this VM does not listen, so its companion shares names, scopes, membership "
+                     "and elections only with nodes that it can dial; list those in its discovery, "
+                     "or let other machines in with the setting `listen'").
 -define(ASK_MS, 2_000).
 
 %% ---- at the start -----------------------------------------------------------------------------------------------------
@@ -60,8 +63,8 @@ warn() ->
     dials_one_port() andalso remora_log:own(warning, "with -erl_epmd_port " ?ONE_PORT, []),
     Apart = [connect_all || not connects_all()]
         ++ [hidden || init:get_argument(hidden) =/= error]
-        ++ [dist_listen || not remora_link:listens()]
         ++ [global_groups || kernel(global_groups, []) =/= []],
+    remora_link:listens() orelse remora_log:own(warning, ?NO_LISTENER, []),
     [remora_log:own(warning, "with the setting ~s, OTP does not introduce this VM's companion to the others; names, scopes and "
                              "membership are shared only among companions that discovery lists, and global names only among visible "
                              "ones", [Name])
