@@ -22,8 +22,7 @@ type Way {
 }
 
 fn ways() -> List(Way) {
-  let users = scope.new(tests.unique("scope"), codec.string, codec.int)
-  let assert Ok(Nil) = scope.start(users)
+  let users = new_scope()
   let global =
     Way(
       enter: fn(key, inbox, messages) {
@@ -201,23 +200,98 @@ pub fn a_reused_relay_takes_its_owner_along_test() {
 }
 
 pub fn an_owner_that_traps_a_conflict_keeps_its_other_names_test() {
-  let text = tests.unique("scope")
-  let users = scope.new(text, codec.string, codec.int)
-  let assert Ok(Nil) = scope.start(users)
+  let users = new_scope()
   let way = scope_name(users)
   let inbox = process.new_subject()
   let #(lost, relay) = listed(way, inbox, codec.int)
   let #(kept, _) = listed(way, inbox, codec.int)
   process.trap_exits(True)
-  let name = #(atom.create(text), lost)
-  tests.exit_pid(
-    relay,
-    tests.term(#(atom.create("name_conflict"), name, relay)),
-  )
+  signal_conflict(relay, users, lost)
   let assert Ok(process.ExitMessage(from, process.Abnormal(_))) =
     process.new_selector()
     |> process.select_trapped_exits(fn(exit) { exit })
     |> process.selector_receive(20_000)
   let assert True = from == relay && way.find(kept) == Ok(relay)
   let assert True = reaches(relay, inbox)
+}
+
+// The relay takes this long to decode each message.
+fn slow(milliseconds: Int) -> Codec(Int) {
+  let wait = fn(number) {
+    process.sleep(milliseconds)
+    number
+  }
+  codec.map(codec.int, wait, fn(number) { number })
+}
+
+fn flood(relay: Pid, messages: Int) -> Nil {
+  list.repeat(tests.term(1), messages) |> list.each(tests.send_raw(relay, _))
+}
+
+fn new_scope() -> scope.Scope(String, Int) {
+  let users = scope.new(tests.unique("scope"), codec.string, codec.int)
+  let assert Ok(Nil) = scope.start(users)
+  users
+}
+
+fn signal_conflict(
+  relay: Pid,
+  users: scope.Scope(String, Int),
+  key: String,
+) -> Nil {
+  let name = #(atom.create(scope.to_string(users)), key)
+  tests.exit_pid(
+    relay,
+    tests.term(#(atom.create("name_conflict"), name, relay)),
+  )
+}
+
+fn next_exit() -> Result(Pid, Nil) {
+  process.new_selector()
+  |> process.select_trapped_exits(fn(exit) { exit.pid })
+  |> process.selector_receive(20_000)
+}
+
+pub fn a_backlog_delays_no_conflict_and_no_crash_test() {
+  let users = new_scope()
+  let way = scope_name(users)
+  use is_conflict <- list.each([True, False])
+  // The signal comes before or after the relay has seen its backlog.
+  use delay <- list.each([10, 300])
+  let found = process.new_subject()
+  let owner =
+    process.spawn_unlinked(fn() {
+      let inbox = process.new_subject()
+      let #(key, relay) = listed(way, inbox, slow(100))
+      flood(relay, 2)
+      let assert Ok(_) = process.receive(inbox, within: 20_000)
+      flood(relay, 1000)
+      process.sleep(delay)
+      process.send(found, #(key, relay))
+      process.sleep_forever()
+    })
+  let assert Ok(#(key, relay)) = process.receive(found, within: 20_000)
+  case is_conflict {
+    True -> signal_conflict(relay, users, key)
+    False -> process.kill(owner)
+  }
+  let assert Ok(Nil) =
+    tests.eventually(20_000, fn() {
+      !process.is_alive(owner) && way.find(key) == Error(Nil)
+    })
+}
+
+pub fn a_backlog_costs_an_owner_that_traps_no_other_name_test() {
+  let users = new_scope()
+  let #(way, inbox) = #(scope_name(users), process.new_subject())
+  let messages = slow(1)
+  let #(lost, relay) = listed(way, inbox, messages)
+  let #(kept, _) = listed(way, inbox, messages)
+  process.trap_exits(True)
+  flood(relay, 200)
+  let assert Ok(_) = process.receive(inbox, within: 20_000)
+  let assert Ok(_) = process.receive(inbox, within: 20_000)
+  signal_conflict(relay, users, lost)
+  let assert True = next_exit() == Ok(relay) && process.is_alive(relay)
+  let assert True = way.find(kept) == Ok(relay)
 }

@@ -22,6 +22,7 @@
 -define(STOP, '$remora_stop').
 -define(LOG_EVERY_MS, 1_000). % for one door; what is dropped in between is counted
 -define(WHY_BYTES, 1_000).
+-define(SHORT_BACKLOG, 32).
 
 -type forward() :: {forward, Decode :: fun((term()) -> {ok, term()} | {error, Why :: binary()}),
                     Send :: fun((term()) -> nil)}.
@@ -145,12 +146,12 @@ open_door(Ack, Owner, Key, Forward) ->
     Door = claim(Key, #{owner => monitor(process, Owner), pid => Owner, forward => Forward,
                         claims => remora_relay_claims:new(Owner, Forward),
                         newest_name => none, adopted_for => none, recorded_by => none,
-                        busy => atomics:new(1, []), dropped => 0,
+                        busy => atomics:new(1, []), backlog => ignored, dropped => 0,
                         logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS}),
     ok = Ack({ok, self()}),
     door_loop(Door).
 
-door_loop(#{owner := Owner, pid := Pid} = Door) ->
+door_loop(#{owner := Owner, pid := Pid, backlog := Backlog} = Door) ->
     receive
         {'DOWN', Owner, process, _, Reason} -> close(Pid, Reason); % Callers see the owner's reason.
         ?STOP -> leave(Pid), ok;
@@ -166,7 +167,35 @@ door_loop(#{owner := Owner, pid := Pid} = Door) ->
                           {_, true} -> pass_on_exit(Reason, Door);
                           {_, false} -> pass_on(Term, Door)
                       end);
-        Term -> door_loop(pass_on(Term, Door))
+        Term -> door_loop(pass_on(Term, watch_backlog(Door)))
+    after case Backlog of long -> 0; _ -> infinity end ->
+        door_loop(trap_exits(Door))
+    end.
+
+%% A trapped signal waits behind the backlog, so the loser of a conflict would handle all of that,
+%% and a crashed owner would keep its names. A relay that is behind traps only if its owner does.
+-spec watch_backlog(map()) -> map().
+watch_backlog(#{backlog := Backlog} = Door) ->
+    case Backlog =:= short andalso process_info(self(), message_queue_len) of
+        {_, Length} when Length > ?SHORT_BACKLOG ->
+            process_flag(trap_exit, process_info(get(?OWNER), trap_exit) =:= {trap_exit, true}),
+            pass_on_trapped(Door#{backlog := long});
+        _ ->
+            Door
+    end.
+
+-spec trap_exits(map()) -> map().
+trap_exits(Door) ->
+    process_flag(trap_exit, true),
+    Door#{backlog := short}.
+
+-spec pass_on_trapped(map()) -> map().
+pass_on_trapped(#{pid := Pid} = Door) ->
+    Owner = get(?OWNER),
+    receive
+        {'EXIT', Owner, Reason} when Reason =/= normal -> ok = close(Pid, Reason), Door;
+        {'EXIT', From, Reason} when is_pid(From) -> pass_on_trapped(pass_on_exit(Reason, Door))
+    after 0 -> Door
     end.
 
 %% Our own end is not the owner's.
@@ -216,7 +245,7 @@ wake(#{pid := Pid}) ->
 claim(Claim, #{claims := Claims} = Door) ->
     Next = Door#{claims := remora_relay_claims:add(Claim, Claims)},
     case Claim of
-        {scope, _, name, _} -> process_flag(trap_exit, true), Next#{newest_name := Claim};
+        {scope, _, name, _} -> trap_exits(Next#{newest_name := Claim});
         {scope, _, member, _, _} -> record_member(Next);
         {group, _, _, _} -> record_member(Next);
         _ -> Next
@@ -240,7 +269,7 @@ with_claims(Claims, #{pid := Pid} = Door) ->
             process_flag(trap_exit, true),
             put(?DOOR, idle),
             leave(Pid),
-            Door#{claims := Claims, pid := get(?OWNER), adopted_for := none};
+            Door#{claims := Claims, pid := get(?OWNER), adopted_for := none, backlog := ignored};
         false ->
             Door#{claims := Claims}
     end.
