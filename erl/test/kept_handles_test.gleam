@@ -295,3 +295,17 @@ pub fn a_backlog_costs_an_owner_that_traps_no_other_name_test() {
   let assert True = next_exit() == Ok(relay) && process.is_alive(relay)
   let assert True = way.find(kept) == Ok(relay)
 }
+
+@external(erlang, "erlang", "process_info")
+fn process_info(pid: Pid, item: atom.Atom) -> #(atom.Atom, Int)
+
+pub fn an_idle_relay_keeps_no_message_test() {
+  use way <- list.each(ways())
+  let inbox = process.new_subject()
+  let length = codec.map(codec.list(codec.int), list.length, list.repeat(0, _))
+  let #(key, relay) = listed(way, inbox, length)
+  let assert Ok(Nil) = messaging.send(messaging.remote(relay, length), 50_000)
+  let assert Ok(50_000) = process.receive(inbox, within: 20_000)
+  let assert True = way.release(key, inbox)
+  let assert True = process_info(relay, atom.create("memory")).1 < 100_000
+}

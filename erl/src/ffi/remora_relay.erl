@@ -269,6 +269,7 @@ with_claims(Claims, #{pid := Pid} = Door) ->
             process_flag(trap_exit, true),
             put(?DOOR, idle),
             leave(Pid),
+            true = garbage_collect(), % It may never run again, and would keep its last messages.
             Door#{claims := Claims, pid := get(?OWNER), adopted_for := none, backlog := ignored};
         false ->
             Door#{claims := Claims}
