@@ -309,3 +309,30 @@ pub fn an_idle_relay_keeps_no_message_test() {
   let assert True = way.release(key, inbox)
   let assert True = process_info(relay, atom.create("memory")).1 < 100_000
 }
+
+@external(erlang, "remora_relay", "adopt")
+fn adopt(relay: Pid, owner: Pid) -> Pid
+
+// The test takes the part of a supervised child, whose actor is quick to add a name.
+pub fn a_second_name_hides_no_conflict_from_the_supervised_child_test() {
+  let users = new_scope()
+  let #(way, found) = #(scope_name(users), process.new_subject())
+  let owner =
+    process.spawn_unlinked(fn() {
+      let inbox = process.new_subject()
+      process.send(found, inbox)
+      let assert Ok(_) = process.receive(inbox, within: 20_000)
+      listed(way, inbox, codec.int)
+      process.send(found, inbox)
+      process.sleep_forever()
+    })
+  let assert Ok(inbox) = process.receive(found, within: 20_000)
+  let #(key, relay) = listed(way, inbox, codec.int)
+  process.send(inbox, 0)
+  let assert Ok(_) = process.receive(found, within: 20_000)
+  process.trap_exits(True)
+  let assert True = adopt(relay, owner) == relay
+  signal_conflict(relay, users, key)
+  let assert True = next_exit() == Ok(relay) && process.is_alive(owner)
+  process.kill(owner)
+}

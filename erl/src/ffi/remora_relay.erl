@@ -14,7 +14,7 @@
 
 -export([door/3, call/2, cast/2, adopt/2, owners/2, await_orphan/1]).
 -export([listen/4, listen/5, attempt/1, stop/1]).
--export([open_door/4, start_listening/6]).
+-export([open_door/5, start_listening/6]).
 
 -define(DOOR, '$remora_door'). % It is `idle' or `claimed'. Other nodes read it and ?OWNER.
 -define(OWNER, '$remora_owner').
@@ -30,7 +30,8 @@
 -type subscribe() :: fun(() -> {ok, reference()} | {ok, reference(), Now :: term()} | {error, term()}).
 -type ack() :: fun((Result :: term()) -> ok).
 -type claim() :: remora_relay_claims:claim().
--type request() :: {claim, claim(), forward()} | {settle, claim(), remora_relay_claims:outcome()}
+-type request() :: {claim, claim(), forward(), Caller :: pid()}
+                 | {settle, claim(), remora_relay_claims:outcome()}
                  | {release | review, claim()} | {adopt, pid()} | retire.
 -export_type([owner/0, forward/0]).
 
@@ -40,7 +41,7 @@
 -spec door(Owner :: pid(), Key :: claim(), forward()) -> {ok, pid()} | {error, no_owner}.
 door(Owner, Key, {forward, Decode, Send}) ->
     Forward = {forward, remora_broadcast_server:share_decoder(Decode), Send},
-    case start(open_door, [Owner, Key, Forward]) of
+    case start(open_door, [Owner, Key, Forward, self()]) of
         {ok, Pid} -> {ok, Pid};
         {error, _} -> {error, no_owner}
     end.
@@ -78,7 +79,8 @@ cast(Relay, Request) ->
     ok.
 
 %% @doc If Pid is a relay of Owner, it is linked to the caller instead. The caller then gets an exit signal only if the
-%% relay is sent one from outside, as in a conflict over its newest name.
+%% relay is sent one from outside, as in a conflict over the last name that it got from
+%% another process than Owner.
 -spec adopt(pid(), Owner :: pid()) -> pid() | none.
 adopt(Pid, Owner) ->
     case local_owner(Pid) =:= Owner andalso call(Pid, {adopt, self()}) of
@@ -137,17 +139,18 @@ await_orphan(Door) ->
     end.
 
 %% @private
--spec open_door(ack(), pid(), claim(), forward()) -> ok.
-open_door(Ack, Owner, Key, Forward) ->
+-spec open_door(ack(), pid(), claim(), forward(), Caller :: pid()) -> ok.
+open_door(Ack, Owner, Key, Forward, Caller) ->
     put(?DOOR, claimed),
     put(?OWNER, Owner),
     link(Owner),
     ok = remora_broadcast_server:watch_relay(self()),
-    Door = claim(Key, #{owner => monitor(process, Owner), pid => Owner, forward => Forward,
-                        claims => remora_relay_claims:new(Owner, Forward),
-                        newest_name => none, adopted_for => none, recorded_by => none,
-                        busy => atomics:new(1, []), backlog => ignored, dropped => 0,
-                        logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS}),
+    Door = claim(Key, Caller,
+                 #{owner => monitor(process, Owner), pid => Owner, forward => Forward,
+                   claims => remora_relay_claims:new(Owner, Forward),
+                   given_name => none, adopted_for => none, recorded_by => none,
+                   busy => atomics:new(1, []), backlog => ignored, dropped => 0,
+                   logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS}),
     ok = Ack({ok, self()}),
     door_loop(Door).
 
@@ -209,9 +212,9 @@ close(Pid, Reason) ->
     ok.
 
 -spec handle(request(), map()) -> {boolean(), map()}.
-handle({claim, Claim, Forward}, #{claims := Claims} = Door) ->
+handle({claim, Claim, Forward, Caller}, #{claims := Claims} = Door) ->
     case remora_relay_claims:accepts(Claim, Forward, Claims) andalso wake(Door) of
-        true -> {true, claim(Claim, Door)};
+        true -> {true, claim(Claim, Caller, Door)};
         false -> {false, Door}
     end;
 handle({settle, Claim, Outcome}, #{claims := Claims} = Door) ->
@@ -220,7 +223,7 @@ handle({release, Claim}, #{claims := Claims} = Door) ->
     {true, with_claims(remora_relay_claims:release(Claim, Claims), Door)};
 handle({review, Name}, #{claims := Claims} = Door) ->
     {true, with_claims(remora_relay_claims:review(Name, Claims), Door)};
-handle({adopt, Adopter}, #{pid := Pid, newest_name := Name} = Door) ->
+handle({adopt, Adopter}, #{pid := Pid, given_name := Name} = Door) ->
     link(Adopter),
     leave(Pid),
     {true, Door#{pid := Adopter, adopted_for := Name}};
@@ -241,11 +244,13 @@ wake(#{pid := Pid}) ->
         end.
 
 %% A scope's conflict must not take the other names and groups from an owner that traps exits.
--spec claim(claim(), map()) -> map().
-claim(Claim, #{claims := Claims} = Door) ->
+-spec claim(claim(), Caller :: pid(), map()) -> map().
+claim(Claim, Caller, #{claims := Claims} = Door) ->
     Next = Door#{claims := remora_relay_claims:add(Claim, Claims)},
+    Owner = get(?OWNER),
     case Claim of
-        {scope, _, name, _} -> trap_exits(Next#{newest_name := Claim});
+        {scope, _, name, _} when Caller =:= Owner -> trap_exits(Next);
+        {scope, _, name, _} -> trap_exits(Next#{given_name := Claim});
         {scope, _, member, _, _} -> record_member(Next);
         {group, _, _, _} -> record_member(Next);
         _ -> Next

@@ -32,7 +32,8 @@ with_relay(Owner, Claim, {forward, Decode, Send}, Write) ->
 -spec reuse([pid()], pid(), claim(), remora_relay:forward(), write()) ->
     {ok, term()} | {error, term()}.
 reuse([Relay | Others], Owner, Claim, Forward, Write) ->
-    case remora_relay:call(Relay, {claim, Claim, Forward}) andalso write(Relay, Claim, Write) of
+    Request = {claim, Claim, Forward, self()},
+    case remora_relay:call(Relay, Request) andalso write(Relay, Claim, Write) of
         %% A registration that had timed out may have given it another global name after all.
         Unfit when Unfit =:= false; Unfit =:= {error, already_named} ->
             reuse(Others, Owner, Claim, Forward, Write);
