@@ -58,6 +58,7 @@ a_retry_outlives_a_change_of_its_codec(Store) ->
         {{int(), 7}, {also_reading(pair(string(), int()), int()), {?EUR, 700}}},
         {{dict(bid(), int()), #{{bid, ?ANN, 2} => 1, {bid, ?BEN, 1} => 2}},
          {dict(reordered(), int()), #{{bid, 2, ?ANN} => 1, {bid, 1, ?BEN} => 2}}},
+        {Old, {with_both_forms(), {bid, ?ANN, [?USD], 10}}},
         {{Set, [1, 2, 3]}, {Set, [3, 1, 2]}}]).
 
 -spec a_change_of_the_codec_hides_no_other_command(Store :: term()) -> term().
@@ -113,6 +114,11 @@ a_stored_digest_keeps_its_meaning(_Store) ->
 bid() -> record(bid, [{bidder, string()}, {amount, int()}]).
 priced() -> record(bid, [{bidder, string()}, {currency, ?EUR, string()}, {amount, int()}]).
 reordered() -> record(bid, [{amount, int()}, {bidder, string()}]).
+
+%% One release has written the currencies as a required field.
+with_both_forms() ->
+    variants([{bid, [{bidder, string()}, {currencies, [], list(string())}, {amount, int()}]},
+              {bid, [{bidder, string()}, {currencies, list(string())}, {amount, int()}]}]).
 
 unlabelled() ->
     Bid = fun(Bidder, Amount) -> {bid, Bidder, Amount} end,
