@@ -34,19 +34,6 @@ int as_errno(Call call) {
   return error;
 }
 
-// `write_by_ei` serves descriptors that are not the node's.
-template <class Write>
-int write_frame(int descriptor, std::span<iovec const> frame, unsigned ms, Write write_by_ei) {
-  return as_errno([&] {
-    auto const queue = send_queue::find(descriptor);
-    // ei would raise SIGPIPE. Over TCP a program gets an error first, but not over a local socket.
-    if (!queue) return is_broken(descriptor) ? EPIPE : write_by_ei();
-    if (ms == EI_SCLBK_INF_TMO) return queue->send(descriptor, frame, std::nullopt);
-    ::fcntl(descriptor, F_SETFL, ::fcntl(descriptor, F_GETFL) & ~O_NONBLOCK); // ei leaves it blocking too.
-    return queue->send(descriptor, frame, std::chrono::milliseconds(ms));
-  });
-}
-
 // It behaves as read() does. But a thread that sleeps in read() also wakes whenever the node takes what it has sent.
 ssize_t read_after_poll(int descriptor, std::span<std::uint8_t> into) {
   auto const count = ::recv(descriptor, into.data(), into.size(), MSG_DONTWAIT);
@@ -95,18 +82,23 @@ int __real_ei_writev_fill_ctx_t__(ei_socket_callbacks*, void*, iovec const*, int
 
 int __wrap_ei_writev_fill_ctx_t__(ei_socket_callbacks* callbacks, void* context, iovec const* parts,
                                   int count, ssize_t* size, unsigned ms) {
-  return write_frame(descriptor_of(callbacks, context), {parts, static_cast<std::size_t>(count)}, ms, [&] {
-    return __real_ei_writev_fill_ctx_t__(callbacks, context, parts, count, size, ms);
+  return as_errno([&] {
+    int const descriptor = descriptor_of(callbacks, context);
+    auto const queue = send_queue::find(descriptor);
+    // ei would raise SIGPIPE. Over TCP a program gets an error first, but not over a local socket.
+    if (!queue && is_broken(descriptor)) return EPIPE;
+    if (!queue) return __real_ei_writev_fill_ctx_t__(callbacks, context, parts, count, size, ms);
+    std::span const frame(parts, static_cast<std::size_t>(count));
+    if (ms == EI_SCLBK_INF_TMO) return queue->send(descriptor, frame, std::nullopt);
+    ::fcntl(descriptor, F_SETFL, ::fcntl(descriptor, F_GETFL) & ~O_NONBLOCK); // ei leaves it blocking too.
+    return queue->send(descriptor, frame, std::chrono::milliseconds(ms));
   });
 }
-
-int __real_ei_write_fill_ctx_t__(ei_socket_callbacks*, void*, char const*, ssize_t*, unsigned);
 
 int __wrap_ei_write_fill_ctx_t__(ei_socket_callbacks* callbacks, void* context, char const* bytes,
                                  ssize_t* size, unsigned ms) {
   iovec const whole{const_cast<char*>(bytes), static_cast<std::size_t>(*size)};
-  return write_frame(descriptor_of(callbacks, context), {&whole, 1}, ms,
-                     [&] { return __real_ei_write_fill_ctx_t__(callbacks, context, bytes, size, ms); });
+  return __wrap_ei_writev_fill_ctx_t__(callbacks, context, &whole, 1, size, ms);
 }
 
 int __wrap_ei_read_fill_ctx_t__(ei_socket_callbacks* callbacks, void* context, char* bytes, ssize_t* size,

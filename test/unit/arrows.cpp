@@ -58,7 +58,7 @@ std::vector<room> const rooms = {
      {"base", "etf", "dist", "swim", "raft", "discovery", "global", "pg", "scope", "shard", "node", "otp",
       "hosts", "door", "face", "io", "os"}},
     {"c_api", {"base", "etf", "dist", "node", "io", "cli", "os"}},
-    {"relink", {"base", "etf", "node", "io", "cli", "c_api"}},
+    {"relink", {"base", "etf", "dist", "node", "io", "cli", "c_api"}},
 };
 
 struct source {
