@@ -83,7 +83,8 @@ columns(LazyOrDecoded, Terms, Path) ->
 
 -spec fields(#form{}, [term()], path()) -> [column()].
 fields(#form{constructor = Name, arity = Arity, labels = Labels, fields = Shapes}, Records, Path) ->
-    {Optional, Required} = lists:partition(fun is_optional/1, Shapes),
+    Optional = [Shape || {optional, _, _, _} = Shape <- Shapes],
+    Required = Shapes -- Optional,
     Here = [{record, Name, Arity} | Path],
     %% The fields of variant2 and variant3 share one label.
     Unique = case length(lists:usort(Labels)) of
@@ -162,7 +163,3 @@ constructor(Constant) -> Constant.
 
 -spec elements(pos_integer(), [tuple()]) -> [term()].
 elements(Index, Tuples) -> [element(Index, Tuple) || Tuple <- Tuples].
-
--spec is_optional(shape()) -> boolean().
-is_optional({optional, _, _, _}) -> true;
-is_optional(_) -> false.

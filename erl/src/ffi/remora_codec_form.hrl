@@ -4,3 +4,7 @@
                labels :: [binary()], % Only the required fields have theirs here.
                fields :: [remora_codec_shape:shape()],
                style :: positional | labelled | with_optional}).
+
+%% A constructor's optional fields follow the others, as {?OPTIONAL, #{Label => Value}}. This is a
+%% stored format.
+-define(OPTIONAL, '$optional').

@@ -5,7 +5,7 @@
 
 -export([split/1, join/2, labels/1, remove/1]).
 
--define(OPTIONAL, '$optional').
+-include("remora_codec_form.hrl").
 
 -type fields() :: #{Label :: binary() => term()}.
 

@@ -15,9 +15,6 @@
 -compile({inline, [renewed/2, after_element/5, by_position/1, by_label/2, first_few/1, entry/5,
                    read_stored/5, read_fields/4]}).
 
-%% A constructor's optional fields follow the others, as {?OPTIONAL, #{Label => Value}}. This is a
-%% stored format.
--define(OPTIONAL, '$optional').
 %% A run builds each lazy codec once, and keeps it under this key of the process dictionary.
 -define(BUILT, '$remora_built_codecs').
 -define(BUILT_MAX, 256).
