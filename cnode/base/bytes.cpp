@@ -2,6 +2,7 @@
 
 #include "base/spare_blocks.hpp"
 #include "os/facilities.hpp"
+#include "os/system.hpp"
 
 #include <algorithm>
 #include <array>
@@ -125,7 +126,11 @@ spare_blocks::~spare_blocks() {
 
 void spare_blocks::free_all() {
   for (auto& shelf : detail::shelves)
-    for (auto& place : shelf) std::free(detail::take_from(place));
+    for (auto& place : shelf)
+      if (auto* const spare = detail::take_from(place)) {
+        os::discard_pages(spare->data(), spare->capacity);
+        std::free(spare);
+      }
 }
 
 std::size_t spare_blocks::bytes() { return __atomic_load_n(&detail::spare_bytes, __ATOMIC_RELAXED); }

@@ -31,6 +31,8 @@ struct memory_use {
 };
 memory_use own_memory();
 void trim_heap(); // Returns freed memory to the system.
+// Call it before freeing a large allocation, whose pages trim_heap() could miss. Its contents are lost.
+void discard_pages(void* memory, std::size_t bytes);
 std::uint64_t count_descriptors();
 // Returns the highest soft limit of open files that the system accepts.
 std::uint64_t descriptors_max(std::uint64_t hard_limit);

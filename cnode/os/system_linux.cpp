@@ -16,6 +16,7 @@
 #include <memory>
 #include <netinet/tcp.h>
 #include <sstream>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/resource.h>
@@ -125,6 +126,12 @@ void trim_heap() {
 #ifdef __GLIBC__
   ::malloc_trim(0);
 #endif
+}
+
+// malloc_trim() skips the top of each arena but the main thread's.
+void discard_pages(void* memory, std::size_t bytes) {
+  auto const page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+  if (std::align(page, page, memory, bytes) != nullptr) ::madvise(memory, bytes / page * page, MADV_DONTNEED);
 }
 
 std::uint64_t count_descriptors() {

@@ -93,6 +93,8 @@ memory_use own_memory() {
 
 void trim_heap() { ::malloc_zone_pressure_relief(nullptr, 0); }
 
+void discard_pages(void*, std::size_t) {}
+
 std::uint64_t count_descriptors() { return descriptors_of(::getpid()).size(); }
 
 // See COMPATIBILITY in getrlimit(2).
