@@ -144,7 +144,7 @@ asio::awaitable<void> driver::accept_loop() {
       co_await pause.async_wait(as_result);
       continue;
     }
-    if (!options_.accepts_other_machines && !is_here(socket)) continue;
+    if (core_.options().only_dials && !is_here(socket)) continue;
     if (options_.tls != nullptr) {
       asio::co_spawn(context_, greet(std::move(socket)), rethrow);
       continue;
@@ -305,7 +305,7 @@ asio::awaitable<lookup_result> driver::find(std::string node, std::uint16_t give
     auto host = co_await resolve(std::string(base::host_of(node)), dns);
     found.port = *port;
     found.addresses = std::move(host.addresses);
-    if (options_.pass_for || !options_.accepts_other_machines) add_loopback_if_here(found.addresses);
+    if (options_.pass_for || core_.options().only_dials) add_loopback_if_here(found.addresses);
     found.error = std::move(host.error);
     found.word = "host_unknown";
     co_return found;

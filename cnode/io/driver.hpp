@@ -38,7 +38,6 @@ struct driver_options {
   // What to send after this node's name to a node of this machine (node::command_pass).
   std::function<std::string(std::string const& node, std::uint16_t port)> pass_for{};
   bool dials_owner_socket = false; // See runtime_options.
-  bool accepts_other_machines = true;
 };
 
 // Where a node listens in a cluster without epmd.

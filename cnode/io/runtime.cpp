@@ -126,7 +126,7 @@ runtime::parts::parts(runtime_options o, io::asio::io_context* shared)
     : options(with_epmd_port(std::move(o))), cookie_problem(find_missing_cookie(options)),
       dialling_vm(find_dialling_vm()),
       own_context(shared == nullptr ? std::make_unique<io::asio::io_context>(1) : nullptr),
-      context(shared == nullptr ? *own_context : *shared), core(core_options_of(options, is_closed())),
+      context(shared == nullptr ? *own_context : *shared), core(core_options_of(options, should_only_dial())),
       tls(made_tls()), driver(context, core, dialling_options(), [this](node::effect const& e) { hear(e); }),
       signals(context), leave_timer(context), lifeline(context) {}
 
@@ -145,7 +145,6 @@ io::driver_options runtime::parts::dialling_options() {
   boost::system::error_code not_an_address;
   if (auto const source = io::asio::ip::make_address(options.dial_from, not_an_address); !not_an_address)
     out.source = source;
-  out.accepts_other_machines = !is_closed();
   out.greetings_max = core.options().limits.handshakes_max;
   out.may_dial = [this](std::uint16_t at) {
     if (options.listener_users.empty()) return !lookups || lookups->may_dial(at);
@@ -470,15 +469,15 @@ bool runtime::parts::listen() {
 }
 
 // A node whose VM does not listen opens no port for other machines either, unless it is given an address.
-bool runtime::parts::is_closed() const {
+bool runtime::parts::should_only_dial() const {
   boost::system::error_code ec;
   return !dialling_vm.empty() && options.listen.empty() && !listen_address(ec).is_loopback();
 }
 
-// OTP dials only the host in a node's name, so a closed node can confine its listener to loopback only while its
-// VM is connected. Until then, the driver turns other machines away.
+// OTP dials only the host in a node's name, so a node that only dials can confine its listener to loopback only
+// while its VM is connected. Until then, the driver turns other machines away.
 void runtime::parts::listen_for_vm(bool is_connected) {
-  if (leaving || !acceptor || !is_closed()) return;
+  if (leaving || !acceptor || !core.options().only_dials) return;
   boost::system::error_code ec;
   auto const address = is_connected ? io::asio::ip::address_v4::loopback() : listen_address(ec);
   driver.stop();

@@ -75,7 +75,7 @@ struct runtime::parts {
   io::asio::ip::address listen_address(boost::system::error_code& ec) const;
   std::vector<std::uint16_t> ports_to_try() const;
   bool listen();
-  bool is_closed() const;
+  bool should_only_dial() const;
   void listen_for_vm(bool is_connected);
   void start_registration();
   void on_registration(io::registration::news news, std::uint32_t creation, std::string const& detail);

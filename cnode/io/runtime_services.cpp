@@ -101,7 +101,7 @@ io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_s
     auto found = co_await load_keys(s.key_file);
     keys.emplace(s.key_file, std::move(found));
   }
-  if (is_closed()) co_return;
+  if (core.options().only_dials) co_return;
   boost::system::error_code ec;
   auto const own = io::own_address(s.address, listen_address(ec), host());
   if (!own || *own) co_return;
@@ -142,7 +142,7 @@ io::asio::awaitable<void> runtime::parts::await_own_address() {
 
 base::result<swim::address, std::string>
 runtime::parts::open_membership(hosts::membership_settings const& s) {
-  auto opened = is_closed() ? swim::address{} : open_datagrams(s);
+  auto opened = core.options().only_dials ? swim::address{} : open_datagrams(s);
   if (!opened) return opened;
   keys_path = s.key_file;
   if (!s.key_file.empty())
