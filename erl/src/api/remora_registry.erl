@@ -61,15 +61,18 @@ write_in_sync({_, Name, _, _} = Write, Deadline) ->
     end.
 
 registered({_, Name, Pid, _} = Write, Answer, Deadline) ->
-    IsHeld = fun(Holder) -> is_listed(Name, Holder) andalso remora_holder:is_alive(Holder, Deadline) end,
+    IsHeld = fun(Holder) ->
+                     is_listed(Name, Holder, Deadline)
+                         andalso remora_holder:is_alive(Holder, Deadline)
+             end,
     remora_holder:register(answer(Answer, Pid), fun(Left) -> answer(remora_store:write(Write, Left), Pid) end, IsHeld, Deadline).
 
 %% Two VMs that do not listen cannot connect, so neither will ever list the other's names.
--spec is_listed(term(), pid()) -> boolean().
-is_listed(Name, Holder) ->
+-spec is_listed(term(), pid(), remora_time:deadline()) -> boolean().
+is_listed(Name, Holder, Deadline) ->
     whereis(Name) =:= {ok, Holder}
         orelse (not lists:member(node(Holder), nodes([this, connected]))
-                andalso not remora_link:listens()).
+                andalso not remora_link:listens(remora_time:left(Deadline))).
 
 %% @equiv re_register(Name, Pid, random_exit)
 -spec re_register(term(), pid()) -> ok | {error, register_error()}.

@@ -3,7 +3,7 @@
 -module(remora_link).
 
 -export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, down_reason/1]).
--export([listens/0]).
+-export([listens/0, listens/1]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ANY_IPV4, {0, 0, 0, 0}).
@@ -143,7 +143,11 @@ listener() ->
 %% @doc The flag `-dist_listen false' does not tell this, because net_kernel:start/2 has an option
 %% of that name, and a dynamic node name implies it.
 -spec listens() -> boolean().
-listens() -> not lists:keymember(undefined, 2, listeners(infinity)).
+listens() -> listens(infinity).
+
+%% @doc A VM whose net_kernel does not answer in time counts as listening.
+-spec listens(timeout()) -> boolean().
+listens(Timeout) -> not lists:keymember(undefined, 2, listeners(Timeout)).
 
 -spec listeners(timeout()) -> [tuple()].
 listeners(Timeout) ->
