@@ -57,7 +57,7 @@ columns({dict_of, KeyShape, Shape}, Maps, Path) ->
     Entries = [{Key, map_get(Key, Map)} || Map <- Maps, Key <- sort(maps:keys(Map))],
     [{Here, lists:map(fun erlang:map_size/1, Maps)} | whole(KeyShape, elements(1, Entries), Here)]
         ++ columns(Shape, elements(2, Entries), [value | Here]);
-%% Only the first form of a constructor writes it. Any other reads an older release's terms.
+%% Only the first form of a constructor writes it. Any other only reads.
 columns({one_of, Forms}, Terms, Path) ->
     Written = lists:uniq(fun(#form{constructor = Name}) -> Name end, Forms),
     Groups = maps:groups_from_list(fun constructor/1, Terms),
