@@ -12,6 +12,7 @@
 #include "io/clock.hpp"
 #include "io/cookie.hpp"
 #include "io/epmd.hpp"
+#include "pg/internal_groups.hpp"
 #include "remora.hpp"
 
 #include <fmt/format.h>
@@ -225,7 +226,8 @@ struct pg_query {
   node::task<int> list_groups(node::self me, etf::term listed) const {
     auto const arguments = make(etf::lst(am(scope)));
     auto const in_use = co_await ask(me, "remora_pg", "groups", arguments);
-    auto const groups = face::items_in(in_use ? *in_use : listed);
+    auto groups = face::items_in(in_use ? *in_use : listed);
+    std::erase_if(groups, pg::is_internal_group);
     if (groups.empty()) complain(fmt::format("{} has no groups in the pg scope {}", node, scope));
     co_return print_sorted(o, groups);
   }

@@ -5,6 +5,8 @@
 #include "cli/output.hpp"
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
+#include "face/reading.hpp"
+#include "face/record.hpp"
 #include "face/screen.hpp"
 #include "face/services.hpp"
 #include "face/views.hpp"
@@ -38,6 +40,17 @@ namespace {
 constexpr auto look_again = std::chrono::seconds(1);
 constexpr std::size_t default_width = 80; // Of output that goes to a pipe or a file.
 
+// Only a VM's companion knows them. The result is empty if there is none, or it does not answer.
+node::task<etf::term> singletons_of_vm(node::self me, client_options const& o, std::string const& vm) {
+  auto const companion = co_await companion_of(me, o, vm);
+  if (!companion) co_return etf::term();
+  auto const call = make(
+      etf::lst(am(*companion), am("remora"), am("status"), std::vector<int>{}, base::ms_of(face::view_time)));
+  auto const report = co_await me.rpc(etf::atom(vm), "erpc", "call", call, timeout_of(o));
+  auto const singletons = report ? face::part_of(**report, "singletons") : etf::view();
+  co_return singletons.empty() ? etf::term() : etf::term(singletons);
+}
+
 // What a plain OTP node can say of itself, with the keys of a report.
 node::task<node::call_result> otp_report(node::self me, client_options const& o, std::string const& node) {
   auto const peer = etf::atom(node);
@@ -49,11 +62,12 @@ node::task<node::call_result> otp_report(node::self me, client_options const& o,
   if (!count) co_return count;
   auto const peers = co_await me.rpc(peer, "erlang", "nodes", make(std::vector<int>{}), timeout_of(o));
   if (!peers) co_return peers;
-  etf::builder b;
-  b.map(4).atom("node").atom(node).atom("otp_release").copy(*release);
-  b.atom("processes").copy(*count).atom("visible").copy(*peers);
+  face::record out;
+  out.add("node", am(node)).add("otp_release", *release).add("processes", *count).add("visible", *peers);
+  auto const singletons = co_await singletons_of_vm(me, o, node);
+  if (!singletons.empty()) out.add("singletons", singletons);
   auto const services = co_await face::ask_services(me, node);
-  co_return face::with_services(b.take(), *services);
+  co_return face::with_services(out.take(), *services);
 }
 
 node::task<node::call_result> ask_report(node::self me, client_options const& o, std::string const& node,

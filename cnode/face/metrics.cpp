@@ -21,6 +21,13 @@ using type = metric_type;
 double seconds(base::duration d) { return std::chrono::duration<double>(d).count(); }
 double number(std::uint64_t n) { return static_cast<double>(n); }
 
+// Prometheus sees no increase in a series that begins above zero, so these are written before their first loss.
+constexpr std::array loss_reasons{
+    "bad_frame", "connection_age", "connection_closed", "disconnect",   "discovery",   "expelled",
+    "global",    "has_companion",  "net_tick_timeout",  "outbox_limit", "ping_failed", "protocol_violation",
+    "timeout"};
+static_assert(loss_reasons.size() < metrics::reasons_max);
+
 // One look at the node, for all metrics.
 struct look {
   subject const& of;
@@ -317,11 +324,11 @@ constexpr std::array all{
            [](look const& l, samples& to) { if_names(l, to, [](auto const& n) { return n.requests(); }); }},
     metric{"remora_groups", type::gauge, "", "scope", "Process groups",
            [](look const& l, samples& to) {
-             each_scope(l, to, [](auto const& s) { return number(s.group_count()); });
+             each_scope(l, to, [](auto const& s) { return number(s.user_group_count()); });
            }},
     metric{"remora_group_memberships", type::gauge, "", "scope", "Local group memberships",
            [](look const& l, samples& to) {
-             each_scope(l, to, [](auto const& s) { return number(s.local_count()); });
+             each_scope(l, to, [](auto const& s) { return number(s.user_local_count()); });
            }},
 
     metric{"remora_members", type::gauge, "", "status", "Cluster members", add_members},
@@ -544,6 +551,8 @@ void metrics::counted::connected(std::string const& peer, std::uint32_t creation
 }
 
 metrics::metrics(subject s) : subject_(std::move(s)), counted_(std::make_shared<counted>()) {
+  for (auto const* const reason : loss_reasons) counted_->losses.emplace(reason, 0);
+  counted_->losses.emplace(peer_labels::other, 0);
   subject_.node.observe_peers([c = counted_, &node = subject_.node](node::effect const& e) {
     if (auto const* const up = std::get_if<node::peer_up>(&e); up != nullptr && !up->command)
       c->connected(up->node, node.creation_of(up->node));

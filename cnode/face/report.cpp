@@ -8,6 +8,7 @@
 #include "face/limits.hpp"
 #include "face/record.hpp"
 #include "face/services.hpp"
+#include "face/singletons.hpp"
 #include "face/verdict.hpp"
 
 #include <fmt/format.h>
@@ -83,8 +84,8 @@ terms scope_records(hosts::groups const& g) {
     if (scope == nullptr) continue;
     out.push_back(record()
                       .add("scope", name)
-                      .add("groups", scope->group_count())
-                      .add("joined_here", scope->local_count())
+                      .add("groups", scope->user_group_count())
+                      .add("joined_here", scope->user_local_count())
                       .add("nodes", scope->peer_count())
                       .take());
   }
@@ -206,6 +207,15 @@ terms entity_records(hosts::shards const& shards) {
   return out;
 }
 
+terms singleton_records(subject const& s) {
+  terms out;
+  for (auto const& [name, vm] : locate_singletons(s)) {
+    if (out.size() == reported_max) break;
+    out.push_back(record().add("name", name).add("node", text_or_none(vm)).take());
+  }
+  return out;
+}
+
 terms warning_records(chronicle const& c) {
   terms out;
   for (auto const& w : c.warnings())
@@ -264,6 +274,7 @@ etf::term report(subject const& s) {
   }
   if (h.membership.started()) out.add("membership", membership_record(h.membership, discovered));
   if (h.election.started()) out.add("election", election_record(node, h.election));
+  out.add("singletons", singleton_records(s));
   if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
   if (auto const pool = own_pool(s); !pool.empty()) out.add("pool", pool);
   if (s.program.own_certificate) {

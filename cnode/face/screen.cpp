@@ -19,6 +19,7 @@ namespace remora::face {
 namespace {
 
 constexpr std::size_t members_shown_max = 20;
+constexpr std::size_t singletons_shown_max = 20;
 constexpr std::size_t limits_shown_max = 5;
 constexpr std::size_t absent_shown_max = 5;
 constexpr double limit_near = 0.8;
@@ -232,6 +233,21 @@ void put_election(etf::view e, sheet& to) {
     to.line("  it does not vote: " + why, paint::bad);
 }
 
+void put_singletons(etf::view r, sheet& to) {
+  auto all = items_of(r, "singletons");
+  if (all.empty()) return;
+  to.title("Singletons");
+  auto const runs_nowhere = [](etf::view one) { return part_of(one, "node").is_atom("none"); };
+  std::stable_partition(all.begin(), all.end(), runs_nowhere);
+  auto const shown = std::min(all.size(), singletons_shown_max);
+  for (auto const one : std::span(all).first(shown))
+    to.row({{"  " + text_of(one, "name")},
+            runs_nowhere(one) ? cell{"runs nowhere, as far as this node knows", paint::bad}
+                              : cell{"runs on " + text_of(one, "node")}});
+  if (shown < all.size())
+    to.line(fmt::format("  {} more; `--json` lists them", all.size() - shown), paint::dim);
+}
+
 void put_limits(etf::view r, sheet& to) {
   std::vector<std::pair<double, etf::view>> all;
   for (auto const l : items_of(r, "limits"))
@@ -292,6 +308,7 @@ sheet show_report(etf::view report, etf::view before) {
   put_names(report, out);
   if (auto const m = part_of(report, "membership"); !m.empty()) put_members(m, out);
   if (auto const e = part_of(report, "election"); !e.empty()) put_election(e, out);
+  put_singletons(report, out);
   for (auto const kind : items_of(report, "entities")) put_shards(kind, out);
   put_limits(report, out);
   put_warnings(report, out);

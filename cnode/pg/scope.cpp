@@ -6,6 +6,7 @@
 #include "etf/builder.hpp"
 #include "etf/normal.hpp"
 #include "etf/print.hpp"
+#include "pg/internal_groups.hpp"
 
 #include <fmt/format.h>
 
@@ -435,6 +436,19 @@ std::vector<etf::view> scope::groups() const {
   return out;
 }
 
+std::vector<etf::view> scope::internal_groups() const {
+  std::vector<etf::view> out;
+  for (auto const& [text, g] : internal_groups_)
+    if (!g->all.empty()) out.emplace_back(g->name);
+  return out;
+}
+
+std::size_t scope::user_local_count() const {
+  auto count = local_count_;
+  for (auto const& [text, g] : internal_groups_) count -= g->local.all().size();
+  return count;
+}
+
 std::vector<etf::view> scope::local_groups() const {
   std::vector<etf::view> out;
   for (auto const& [text, g] : local_groups_) out.emplace_back(g->name);
@@ -523,6 +537,7 @@ scope::group* scope::find_or_add(etf::view name) {
   auto fresh = std::make_unique<group>();
   fresh->name = std::move(normal);
   auto const key = base::as_text(fresh->name->bytes());
+  if (is_internal_group(*fresh->name)) internal_groups_.emplace(key, fresh.get());
   return groups_.emplace(key, std::move(fresh)).first->second.get();
 }
 
@@ -531,6 +546,7 @@ void scope::drop_if_empty(group& g) {
   names_bytes_ -= g.name.size();
   auto const found = groups_.find(base::as_text(g.name->bytes()));
   auto const last = std::move(found->second); // the key lies in it
+  internal_groups_.erase(found->first);
   groups_.erase(found);
 }
 

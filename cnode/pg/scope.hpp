@@ -111,6 +111,7 @@ public:
   std::span<etf::pid const> local_members(etf::view group) const;
   std::vector<etf::view> groups() const;
   std::vector<etf::view> local_groups() const;
+  std::vector<etf::view> internal_groups() const; // Those with members; see internal_groups.hpp.
   etf::term snapshot() const; // #{Group => [Pid]}
 
   // pg:monitor_scope/1, pg:monitor/2: from now on `who` hears {Ref, join | leave, Group, Pids}, of one group
@@ -127,6 +128,9 @@ public:
   std::size_t local_count() const { return local_count_; }
   std::size_t subscription_count() const { return subscriptions_.size(); }
   std::size_t group_count() const { return groups_.size(); }
+  // These two leave out the internal groups.
+  std::size_t user_group_count() const { return groups_.size() - internal_groups_.size(); }
+  std::size_t user_local_count() const;
 
 private:
   struct group;
@@ -184,6 +188,7 @@ private:
   // By the bytes of their terms.
   boost::unordered_flat_map<std::string_view, std::unique_ptr<group>, base::keyed> groups_;
   std::map<std::string_view, group*> local_groups_; // those with members of this node
+  std::map<std::string_view, group*> internal_groups_; // A report reads these, and no other group.
   std::size_t names_bytes_ = 0;
   boost::unordered_flat_map<etf::pid, std::unique_ptr<peer>> peers_;
   boost::unordered_flat_map<etf::pid, std::vector<group*>> local_; // one entry for each membership

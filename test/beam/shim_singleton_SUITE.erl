@@ -61,6 +61,20 @@ one_runs(Config) ->
     Status = [{maps:get(node, Vm), rcall(Vm, ?MODULE, status, [])} || Vm <- vms(Config)],
     {value, {_, {runs, _, Token}}, Others} = lists:keytake(Node, 1, Status),
     ?assertMatch([{waits, elsewhere}, {waits, elsewhere}], [S || {_, S} <- Others]),
+    [await_shown(Config, Vm, Node) || Vm <- vms(Config)],
+    [#{node := Asked} = First | _] = vms(Config),
+    ?assertEqual(shown_on(Node), maps:get(<<"singletons">>, status_json(Config, Asked))),
+    {0, Screen} = remora_ct:command(Config, [status, Asked]),
+    ?assertMatch({match, _}, re:run(Screen, ["only +runs on ", atom_to_list(Node)])),
+    {ok, _} = rcall(First, remora_together, await, [1, 20_000]),
+    ok = remora_ct:run(First, fun() -> remora_groups:join(workers, whereis(init)) end),
+    Counts = fun() -> [{Groups, Joined} || #{<<"groups">> := Groups, <<"joined_here">> := Joined}
+                                           <- maps:get(<<"scopes">>, report(Config, First))]
+             end,
+    wait_until(fun() -> lists:keymember(1, 1, Counts()) end, 10_000),
+    ?assertMatch([{1, Joined}] when Joined =< 1, Counts()),
+    ?assertEqual({0, <<"workers\n">>}, remora_ct:command(Config, [groups, Asked])),
+    ok = remora_ct:run(First, fun() -> remora_groups:leave(workers, whereis(init)) end),
     judged(Config).
 
 %% The supervisor of the node that runs it stops: the next one starts at once.
@@ -153,6 +167,7 @@ vm_hangs(Config) ->
                     %% Who asks is not sent to the one that hangs.
                     [Other | _] = [V || V <- vms(Config), V =/= Vm],
                     ?assertMatch({ok, T} when T > Token, rcall(Other, remora_singleton, call, [only, which_token])),
+                    await_shown(Config, Other, element(1, Found)),
                     Found
                 after remora_ct:thaw(Vm)
                 end,
@@ -242,6 +257,7 @@ nobody_without_a_majority(Config) ->
     wait_until(fun() -> case rcall(A, ?MODULE, status, []) of {waits, Why} -> Why =/= elsewhere; _ -> false end end, 20_000),
     ?assertEqual({error, nobody}, rcall(A, remora_singleton, whereis, [only])),
     ?assertEqual({error, timeout}, rcall(A, remora_singleton, whereis, [only, 100])),
+    await_shown(Config, A, none),
     Before = rcall(ledger_node(Config), ledger, turns, []),
     receive after 500 -> ok end,
     ?assertEqual(Before, rcall(ledger_node(Config), ledger, turns, [])),
@@ -422,6 +438,24 @@ writes(Config, Token) -> wait_until(fun() -> rcall(ledger_node(Config), ledger, 
 
 writes_on(Config, #{node := Node}) ->
     wait_until(fun() -> case writes(Config, 0) of {Node, Token} -> {Node, Token}; _ -> false end end, 20_000).
+
+%% `remora status' on the VM's companion says that the singleton runs on Node.
+-spec await_shown(list(), map(), node() | none) -> true.
+await_shown(Config, Vm, Node) ->
+    wait_until(fun() -> maps:get(<<"singletons">>, report(Config, Vm)) =:= shown_on(Node) end,
+               10_000).
+
+-spec shown_on(node() | none) -> [map()].
+shown_on(Node) -> [#{<<"name">> => <<"only">>, <<"node">> => atom_to_binary(Node)}].
+
+-spec report(list(), map()) -> map().
+report(Config, Vm) -> status_json(Config, binary_to_atom(companion(Vm))).
+
+-spec status_json(list(), node()) -> map().
+status_json(Config, Node) ->
+    {0, Text} = remora_ct:command(Config, [status, "--json", Node]),
+    {ok, Status} = json_text:decode(Text),
+    Status.
 
 %% No entry came after one with a greater token; but for one that hung, and had this one.
 judged(Config) -> judged(Config, none).

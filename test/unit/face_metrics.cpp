@@ -3,6 +3,8 @@
 #include "door/install.hpp"
 #include "face/desk.hpp"
 #include "face/readiness.hpp"
+#include "face/reading.hpp"
+#include "face/report.hpp"
 #include "support/world.hpp"
 #include "unit/checkout.hpp"
 
@@ -182,6 +184,44 @@ TEST_CASE("metrics: a whole page has every metric of what runs, and no line of a
         "erlang_vm_dist_node_state{peer=\"b@h\"} 3\n", "remora_global_names 0\n",
         "remora_groups{scope=\"pg\"} 0\n"})
     CHECK_MESSAGE(said.body.find(part) != std::string::npos, std::string(part));
+}
+
+TEST_CASE("metrics: a loss is counted in a series that has started at 0") {
+  pair_of_nodes nodes;
+  auto const has = [&](std::string_view reason, int count) {
+    auto const line = fmt::format("remora_peer_losses_total{{reason=\"{}\"}} {}\n", reason, count);
+    return nodes.get("/metrics").body.find(line) != std::string::npos;
+  };
+  for (auto const* const reason : {"connection_closed", "net_tick_timeout", "disconnect", "other"})
+    CHECK_MESSAGE(has(reason, 0), std::string(reason));
+  nodes.a.disconnect("b@h", "disconnect");
+  CHECK(has("disconnect", 1));
+}
+
+TEST_CASE("report: a singleton runs where its latest turn is, and its groups are not counted") {
+  pair_of_nodes nodes;
+  using etf::am;
+  auto const here = nodes.all.groups.process_of("pg")->pid();
+  auto const there = nodes.others.groups.process_of("pg")->pid();
+  auto const join = [&](etf::pid const& who, auto const& group) {
+    (who == here ? nodes.all : nodes.others).groups.join("pg", *etf::make(group), who);
+  };
+  auto const tag = am("remora_singleton");
+  join(here, etf::tup(tag, am("waiting"), std::string("idle")));
+  join(here, etf::tup(tag, std::string("billing"), 9));
+  join(there, etf::tup(tag, std::string("billing"), 10));
+  join(there, etf::tup(tag, std::string("billing")));
+  join(here, am("remora_together"));
+  join(here, am("workers"));
+  nodes.w.run();
+  auto const report = face::report(subject_of(nodes.a, nodes.all));
+  std::vector<std::string> shown;
+  for (auto const one : face::items_of(*report, "singletons"))
+    shown.push_back(face::text_of(one, "name") + " " + face::text_of(one, "node"));
+  CHECK(shown == std::vector<std::string>{"billing b@h", "idle none"});
+  auto const scope = face::items_of(*report, "scopes").at(0);
+  CHECK(face::number_of(scope, "groups") == 1);
+  CHECK(face::number_of(scope, "joined_here") == 1);
 }
 
 TEST_CASE("face: without a token only names of this machine are answered, with one only who has it") {
