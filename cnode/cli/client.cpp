@@ -1,13 +1,14 @@
 #include "cli/client.hpp"
 
+#include "base/node_name.hpp"
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
+#include "cli/typed_name.hpp"
 #include "cli/visit.hpp"
 #include "door/rpc_outcome.hpp"
 #include "etf/json.hpp"
 #include "etf/parse.hpp"
 #include "etf/reader.hpp"
-#include "face/key_spelling.hpp"
 #include "face/reading.hpp"
 #include "io/clock.hpp"
 #include "io/cookie.hpp"
@@ -64,6 +65,12 @@ int ping(client_options const& o, std::string const& node) {
 
 int names(client_options const& o, std::string const& host) {
   if (host.empty()) return refused("HOST is empty; give a name or an address, or omit it", exit_usage);
+  if (host.find('@') != std::string::npos)
+    return refused(
+        fmt::format("{0} is a node, and `names` takes a host; `remora registered {0}` lists its global "
+                    "names, and `remora names {1}` the nodes of its host",
+                    host, base::host_of(host)),
+        exit_usage);
   auto const epmd_port = io::epmd_port_of(o.epmd_port);
   io::names_result found;
   bool const done = run_for(o, [&]() -> io::asio::awaitable<void> {
@@ -75,6 +82,8 @@ int names(client_options const& o, std::string const& host) {
   if (!found.error.empty())
     return refused(found.error + (found.word == "no_epmd"
                                       ? "; start it with `epmd -daemon`, or give its port with --epmd-port"
+                                  : found.word == "host_unknown"
+                                      ? "; for a node's global names, use `remora registered NAME@HOST`"
                                       : ""));
   if (!o.json) {
     for (auto const& n : found.names) print_line(fmt::format("{} at port {}", n.name, n.port));
@@ -142,34 +151,19 @@ int call(client_options const& o, std::string const& node, std::string const& mo
   });
 }
 
-namespace {
-
-// A term on the command line; nullopt when it was refused.
-std::optional<etf::term> one_term(std::string_view what, std::string const& text) {
-  auto parsed = etf::parse_arguments(text);
-  if (parsed && parsed->size() == 1) return std::move(parsed->front());
-  refused(fmt::format(
-              "the {} {} is not an Erlang term: {}; a {} is written as foo, 'Foo', <<\"foo\">> or {{foo,1}}",
-              what, text, parsed ? "expected one term, found several" : etf::describe(parsed.error()), what),
-          exit_usage);
-  return std::nullopt;
-}
-
-} // namespace
-
 int whereis(client_options const& o, std::string const& ask, std::string const& name) {
-  auto const wanted = one_term("name", name);
-  if (!wanted) return exit_usage;
-  return visit(o, ask).run([&](node::self me) -> node::task<int> {
-    auto const arguments = make(etf::lst(*wanted));
-    auto const found = co_await me.rpc(etf::atom(ask), "global", "whereis_name", arguments, timeout_of(o));
-    if (!found)
-      co_return refused(why_failed(fmt::format("asking {} for {}", ask, name), found.error().reason));
-    if (!(*found)->as_pid())
-      co_return refused(fmt::format(
-          "{} has no process registered as {}; `remora registered` lists the global names", ask, name));
-    co_return print_term(o, *found);
-  });
+  typed_name const wanted("name", name);
+  return wanted.blame_syntax(visit(o, ask).run([&](node::self me) -> node::task<int> {
+    for (auto const& reading : wanted.readings()) {
+      auto const arguments = make(etf::lst(*reading));
+      auto const found = co_await me.rpc(etf::atom(ask), "global", "whereis_name", arguments, timeout_of(o));
+      if (!found)
+        co_return refused(why_failed(fmt::format("asking {} for {}", ask, name), found.error().reason));
+      if ((*found)->as_pid()) co_return print_term(o, *found);
+    }
+    co_return refused(fmt::format(
+        "{} has no process registered as {}; `remora registered` lists the global names", ask, name));
+  }));
 }
 
 int registered(client_options const& o, std::string const& node) {
@@ -232,17 +226,15 @@ struct pg_query {
     co_return print_sorted(o, groups);
   }
 
-  // The first reading that has members counts. The Erlang term comes before the text that Gleam uses.
-  node::task<int> list_members(node::self me, std::string group, std::vector<etf::term> readings,
-                               bool is_term) const {
-    for (auto const& reading : readings) {
+  node::task<int> list_members(node::self me, typed_name group) const {
+    for (auto const& reading : group.readings()) {
       auto const arguments = make(etf::lst(am(scope), *reading));
       auto const found = co_await ask(me, "pg", "get_members", arguments);
       if (!found) co_return refused(why_pg_failed(node, "get_members", scope, found.error().reason));
       if (auto const members = face::items_in(*found); !members.empty()) co_return print_sorted(o, members);
     }
-    complain(fmt::format("{} has no members of the group {} in the pg scope {}", node, group, scope));
-    co_return is_term ? print_sorted(o, {}) : exit_usage;
+    complain(fmt::format("{} has no members of the group {} in the pg scope {}", node, group.text(), scope));
+    co_return group.is_term() ? print_sorted(o, {}) : exit_usage;
   }
 };
 
@@ -251,11 +243,7 @@ struct pg_query {
 int groups(client_options const& o, std::string const& node, std::string const& scope,
            std::string const& group) {
   if (!is_scope(scope)) return exit_usage;
-  auto const parsed = etf::parse_arguments(group);
-  bool const is_term = parsed && parsed->size() == 1;
-  auto spelling = face::read_key(group);
-  auto& readings = spelling.terms;
-  if (is_term && *parsed->front() != *readings.front()) readings.insert(readings.begin(), parsed->front());
+  typed_name const wanted("group", group);
   pg_query query{o, node, scope};
   auto const list = [&](node::self me) -> node::task<int> {
     // A scope that does not run has no members either, and only this question fails.
@@ -263,13 +251,12 @@ int groups(client_options const& o, std::string const& node, std::string const& 
     auto const listed = co_await query.ask(me, "pg", "which_groups", arguments);
     if (!listed) co_return refused(why_pg_failed(query.node, "which_groups", scope, listed.error().reason));
     if (group.empty()) co_return co_await query.list_groups(me, *listed);
-    co_return co_await query.list_members(me, group, readings, is_term);
+    co_return co_await query.list_members(me, wanted);
   };
   int const code = visit_companion(o, query.node, list, exit_failed, scope);
   // A text that names no group is a usage error unless it is a term.
-  if (code == exit_ok || group.empty() || is_term) return code;
-  if (spelling.is_doubtful) one_term("group", group);
-  return exit_usage;
+  if (code == exit_ok || group.empty() || wanted.is_term()) return code;
+  return wanted.blame_syntax(exit_usage);
 }
 
 } // namespace remora::cli

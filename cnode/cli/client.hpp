@@ -40,8 +40,8 @@ int probe(client_options o, std::string node, probe_options const& how); // no n
 int drain(client_options const& o, std::string const& node, double within); // s
 int undrain(client_options const& o, std::string const& node);
 
-// The cluster's names and groups, as one node sees them: `ask` is that node. Names and groups are Erlang
-// terms.
+// The cluster's names and groups, as one node sees them: `ask` is that node. Names and groups are read
+// by typed_name.
 int groups(client_options const& o, std::string const& node, std::string const& scope,
            std::string const& group); // empty: all groups, else the members of this one
 int whereis(client_options const& o, std::string const& ask, std::string const& name);

@@ -187,9 +187,10 @@ struct command_line {
 void add_nodes(command_line& l) {
   l.visit("ping", "Check that a node answers", [&l] { return ping(l.client, l.node); });
   auto const host = std::make_shared<std::string>("127.0.0.1");
-  l.add(l.app, "names", "List the nodes and ports registered with a host's epmd", [&l, host] {
-     return names(l.client, *host);
-   }).add_option("HOST", *host, "Host name or address. Default: this machine");
+  l.add(l.app, "names", "List the nodes and ports registered with a host's epmd",
+        [&l, host] { return names(l.client, *host); })
+      .add_option("HOST", *host,
+                  "Host name or address. Default: this machine. For global names, see `registered`");
   l.inspect("nodes", "List the nodes that a node is connected to",
             [&l] { return nodes(l.client, l.named_or_usual_node()); });
   auto const how = std::make_shared<status_options>();
@@ -250,7 +251,7 @@ void add_names(command_line& l) {
   auto const name = std::make_shared<std::string>();
   auto& finds = l.query("whereis", "Find the process that has a global name",
                         [&l, name] { return whereis(l.client, l.named_or_usual_node(), *name); });
-  finds.add_option("NAME", *name, "The name, an Erlang term")->required();
+  finds.add_option("NAME", *name, "The name, as an Erlang term or a plain name")->required();
 
   auto const group = std::make_shared<std::string>();
   auto const pg_scope = std::make_shared<std::string>("pg");
@@ -273,7 +274,7 @@ void add_names(command_line& l) {
     return scope(l.client, l.named_or_usual_node(), of->scope, of->key, of->prefix);
   });
   native.add_option("SCOPE", of->scope, "Scope name");
-  native.add_option("KEY", of->key, "Key whose holder and members to list, as an Erlang term");
+  native.add_option("KEY", of->key, "Name or group to look up, as an Erlang term or a plain name");
   native.add_option("--prefix", of->prefix, "List only binary keys with this prefix");
 }
 

@@ -1,7 +1,7 @@
 // remora scopes, remora scope: what a companion has in its native scopes (door/scopes.cpp).
+#include "cli/typed_name.hpp"
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
-#include "etf/parse.hpp"
 #include "etf/print.hpp"
 #include "face/reading.hpp"
 
@@ -41,23 +41,23 @@ std::string with_metadata(etf::view who, etf::view metadata) {
   return metadata.what() == etf::kind::nil ? text : fmt::format("{}  {}", text, etf::print(metadata));
 }
 
-// What has that key: a holder, members, or both.
+// What has the first reading of the key that exists: a holder, members, or both.
 node::task<int> print_key(node::self me, client_options const& o, std::string const& node, etf::term scope,
-                          etf::term key) {
-  auto const found = co_await ask_scopes(me, o, node, make(tup(am("find"), scope, key)));
-  auto const holder = found ? (*found)->tuple<3>() : std::nullopt;
-  if (!holder && !(found && (*found)->is_atom("not_found"))) co_return refused(why_no_scope(node, found));
-  auto const answer = co_await ask_scopes(me, o, node, make(tup(am("members"), scope, key)));
-  auto const members = value_of(answer);
-  if (!members) co_return refused(why_no_scope(node, answer));
-  if (holder) print_line("name    " + with_metadata((*holder)[1], (*holder)[2]));
-  bool any = holder.has_value();
-  for (auto const one : face::items_in(*members)) {
-    if (auto const pair = one.tuple<2>()) print_line("member  " + with_metadata((*pair)[0], (*pair)[1]));
-    any = true;
+                          typed_name const& wanted) {
+  for (auto const& key : wanted.readings()) {
+    auto const found = co_await ask_scopes(me, o, node, make(tup(am("find"), scope, key)));
+    auto const holder = found ? (*found)->tuple<3>() : std::nullopt;
+    if (!holder && !(found && (*found)->is_atom("not_found"))) co_return refused(why_no_scope(node, found));
+    auto const answer = co_await ask_scopes(me, o, node, make(tup(am("members"), scope, key)));
+    auto const listed = value_of(answer);
+    if (!listed) co_return refused(why_no_scope(node, answer));
+    auto const members = face::items_in(*listed);
+    if (holder) print_line("name    " + with_metadata((*holder)[1], (*holder)[2]));
+    for (auto const one : members)
+      if (auto const pair = one.tuple<2>()) print_line("member  " + with_metadata((*pair)[0], (*pair)[1]));
+    if (holder || !members.empty()) co_return exit_ok;
   }
-  if (!any) co_return refused(fmt::format("nothing is registered under {}", etf::print(key)));
-  co_return exit_ok;
+  co_return refused(fmt::format("nothing is registered under {}, and no group has that name", wanted.text()));
 }
 
 node::task<int> print_all(node::self me, client_options const& o, std::string const& node, etf::term scope,
@@ -107,15 +107,13 @@ int scopes(client_options const& o, std::string node) {
 
 int scope(client_options const& o, std::string node, std::string const& name, std::string const& key,
           std::string const& prefix) {
-  auto const wanted = key.empty() ? etf::parsed<etf::term>(make(etf::am("all"))) : etf::parse(key);
-  if (!wanted)
-    return refused(fmt::format("{} is not a valid Erlang term: {}", key, describe(wanted.error())),
-                   exit_usage);
+  typed_name const wanted("key", key);
   auto const scope_term = make(am(name));
-  return visit_companion(o, node, [&](node::self me) -> node::task<int> {
+  int const code = visit_companion(o, node, [&](node::self me) -> node::task<int> {
     if (key.empty()) co_return co_await print_all(me, o, node, scope_term, prefix);
-    co_return co_await print_key(me, o, node, scope_term, *wanted);
+    co_return co_await print_key(me, o, node, scope_term, wanted);
   });
+  return key.empty() ? code : wanted.blame_syntax(code);
 }
 
 } // namespace remora::cli

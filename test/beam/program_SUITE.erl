@@ -38,6 +38,7 @@ says_what_is_wrong(Config) ->
           {2, ["call", text(Node), lists:duplicate(256, $m), "f"], "not a valid atom"},
           {2, ["call", text(Node), "erlang", <<16#ff>>], "not a valid atom"},
           {2, ["names", ""], "HOST is empty"},
+          {2, ["names", text(Node)], "remora registered " ++ text(Node)},
           {2, ["run", "--name", "x@a host"], "not a valid node name"},
           {2, ["election", "raise", "-5", "--node", text(Node)], "got -5"},
           {2, ["election", "raise", "18446744073709551616", "--node", text(Node)], "got 18446744073709551616"}]],
@@ -311,6 +312,16 @@ global_names(Config) ->
              match(Nobody, "has no process registered as nobody")
          end || Asked <- [PeerNode, Node]]
     end),
+    %% Each name has its own process, so the answer shows which reading was taken.
+    Spellings = [{<<"printer">>, "printer"}, {<<"Room 1">>, "Room 1"}, {both, "both"},
+                 {<<"both">>, "<<\"both\">>"}, {{user, <<"bob">>}, "User(\"bob\")"}],
+    Hold = fun(Name) -> yes = global:register_name(Name, spawn(timer, sleep, [infinity])) end,
+    run(Peer, fun() -> [Hold(Name) || {Name, _} <- Spellings] end),
+    Find = fun(Typed) -> client(Config, ["whereis", Typed, "--node", text(PeerNode)]) end,
+    Found = [{0, [_], []} = Find(Typed) || {_, Typed} <- Spellings],
+    ?assertEqual(Found, lists:uniq(Found)),
+    ?assertMatch({1, [], [_]}, Find("Room 2")),
+    run(Peer, fun() -> [exit(global:whereis_name(Name), kill) || {Name, _} <- Spellings] end),
     {2, [], Wrong} = client(Config, ["whereis", "{a", "--node", text(PeerNode)]),
     match(Wrong, "not an Erlang term"),
     run(Peer, fun() -> global:unregister_name({shard, 1}) end).

@@ -8,7 +8,7 @@
 -define(SCOPE, devices).
 
 cases() -> [names, moves, groups, by_prefix, calls_to_all, vm_stands_still, via, refusals, events, one_yes, many, processes_end, ends_while_full,
-            hung_holder_yields,
+            hung_holder_yields, command_takes_bare_strings,
             vm_is_killed, companion_is_killed, connection_breaks, taken_while_cut_off, front_crashes, reachable_again, two_clusters_meet].
 
 peers() -> [shim_ct:peer_opts(?MODULE) || _ <- [1, 2, 3]].
@@ -59,6 +59,26 @@ everywhere(Config, Key, Wanted, Timeout) ->
     [wait_until(fun() -> found(Vm, Key) =:= Wanted end, Timeout) || Vm <- vms(Config)].
 
 %% ---- cases ------------------------------------------------------------------------------------------------------------
+
+-spec command_takes_bare_strings(list()) -> ok.
+command_takes_bare_strings(Config) ->
+    [#{node := Node} = Vm | _] = vms(Config),
+    [ok = rcall(Vm, remora_scope, register, [?SCOPE, Key, idle(Vm), Mark])
+     || {Key, Mark} <- [{<<"Lamp 1">>, lamp}, {both, of_atom}, {<<"both">>, of_string}]],
+    [ok = rcall(Each, remora_scope, join, [?SCOPE, <<"workers">>, idle(Each), worker])
+     || Each <- vms(Config)],
+    Ask = fun(Key) ->
+              {Code, Text} = remora_ct:command(Config, [scope, Node, ?SCOPE, Key]),
+              Lines = [string:lexemes(Line, " ") || Line <- string:lexemes(Text, "\n")],
+              {Code, [{hd(Words), lists:last(Words)} || Words <- Lines]}
+          end,
+    Workers = lists:duplicate(3, {<<"member">>, <<"worker">>}),
+    wait_until(fun() -> Ask("workers") =:= {0, Workers} end, 10_000),
+    [?assertEqual({0, [{<<"name">>, Mark}]}, Ask(Key))
+     || {Key, Mark} <- [{"Lamp 1", <<"lamp">>}, {"both", <<"of_atom">>},
+                        {"<<\"both\">>", <<"of_string">>}]],
+    ?assertMatch({1, _}, Ask("Lamp 2")),
+    ?assertMatch({2, _}, Ask("{lamp")).
 
 names(Config) ->
     [Vm, Other | _] = vms(Config),
