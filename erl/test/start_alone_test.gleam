@@ -121,6 +121,8 @@ pub fn each_wrong_start_has_its_error_test() {
   let assert True =
     binary.describe_binary_error(binary.WrongVersion("old", "0.2.0", wanted))
     |> string.contains("rebuild the program")
+  let assert "the program remora is not at here; run `make`" <> _ =
+    binary.describe_binary_error(binary.NotFound(["here"]))
   let assert Error(remora.NameTaken(_)) =
     remora.start_link(remora.with_node_name(none, tests.other))
   let assert Error(remora.InvalidOption("with_node_name", _)) =

@@ -3,12 +3,13 @@
 -module(errors_SUITE).
 -include_lib("stdlib/include/assert.hrl").
 -export([all/0, every_error_has_a_sentence/1, errors_are_found_in_types/1, no_scope_covers_both_kinds/1,
-         rpc_may_have_run/1]).
+         rpc_may_have_run/1, make_comes_first/1]).
 
 %% Nested types are followed this deep, which also ends recursive ones.
 -define(DEPTH, 8).
 
-all() -> [every_error_has_a_sentence, errors_are_found_in_types, no_scope_covers_both_kinds, rpc_may_have_run].
+all() -> [every_error_has_a_sentence, errors_are_found_in_types, no_scope_covers_both_kinds, rpc_may_have_run,
+          make_comes_first].
 
 every_error_has_a_sentence(_) ->
     ?assertEqual([], [{Module, Reason, Text} || Module <- public_modules(), Reason <- reasons(Module),
@@ -31,6 +32,13 @@ rpc_may_have_run(_) ->
     [?assertMatch({_, {match, _}}, {Error, re:run(remora_error:format(Error), "may have run|is not known")})
      || Error <- [Killed, {badrpc, system_limit}, {badrpc, companion_down}, {nodedown, node()},
                   timeout]].
+
+%% There is no public URL to install from.
+-spec make_comes_first(list()) -> ok.
+make_comes_first(_) ->
+    [?assertMatch({match, _}, re:run(remora_error:format({binary, Error}), "`make'.*remora/install"))
+     || Error <- [{not_found, ["/nowhere/remora"]}, {not_executable, "/etc/passwd"}]],
+    ok.
 
 %% Users of the package have no checkout, so a path into it is of no help.
 is_sentence(Text) -> re:run(Text, "Unexpected|cnode/|erl/(doc|src)") =:= nomatch.

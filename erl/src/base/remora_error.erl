@@ -43,12 +43,15 @@ text({already_started, undefined}) -> "The name could not be registered, althoug
 text({already_started, Pid}) ->
     ["A companion of this VM is already supervised by ", term(Pid), ". A VM has only one: use it, or stop it first."];
 text({binary, {not_found, Searched}}) ->
-    ["The program remora was not found in ", lists:join(", ", Searched), ". Fetch it with `gleam run -m remora/install URL' "
-     "or `mix remora.install URL', build it with make, set REMORA_BIN, or give the option binary => {at, Path}."];
+    ["The program remora was not found in ", lists:join(", ", Searched),
+     ". Run `make' in remora's checkout, set REMORA_BIN, or give the option binary => {at, Path}. "
+     "If you host its releases, fetch it with `gleam run -m remora/install URL' or "
+     "`mix remora.install URL'."];
 text({binary, {not_executable, Path}}) ->
     ["The file ", Path, " is there, but cannot be executed: its mode does not let this user (chmod +x), or it is for another "
-     "machine. Fetch the one for this machine with `gleam run -m remora/install URL' or `mix remora.install URL', or build it "
-     "for any Linux with `make REMORA_STATIC=1'. It builds for Linux and macOS: on Windows or BSD, run this VM in a Linux container."];
+     "machine. Build it with `make', or for any Linux with `make REMORA_STATIC=1', or fetch it "
+     "with `gleam run -m remora/install URL' or `mix remora.install URL'. "
+     "It builds for Linux and macOS: on Windows or BSD, run this VM in a Linux container."];
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
      " and needs a program of the same release. Upgrade the older of the two; in a checkout, rebuild the program with `make`."];

@@ -124,13 +124,14 @@ pub fn describe_binary_error(error: BinaryError) -> String {
     NotFound(searched) ->
       "the program remora is not at "
       <> string.join(searched, ", ")
-      <> "; fetch it with `gleam run -m remora/install URL`, or set REMORA_BIN"
+      <> "; run `make` in remora's checkout, or set REMORA_BIN. If you host "
+      <> "its releases, fetch it with `gleam run -m remora/install URL`"
     NotExecutable(path) ->
       path
       <> " cannot be executed: this user lacks permission, or it was built for "
-      <> "another machine. Fetch the one for this machine with `gleam run -m "
-      <> "remora/install URL`, or build it for any Linux with "
-      <> "`make REMORA_STATIC=1`. It builds for Linux and macOS: on Windows "
+      <> "another machine. Build it with `make`, or for any Linux with "
+      <> "`make REMORA_STATIC=1`, or fetch it with `gleam run -m "
+      <> "remora/install URL`. It builds for Linux and macOS: on Windows "
       <> "or BSD, run this VM in a Linux container"
     WrongVersion(path, found, wanted) ->
       path
