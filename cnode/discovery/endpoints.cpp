@@ -239,7 +239,7 @@ private:
     auto& to = a.is_wanted ? out_.nodes : out_.not_ready;
     auto const host = host_of(a);
     if (!host) return;
-    if (auto name = make_node_name(own_.basename, *host))
+    if (auto name = make_node_name(own_.basename, with_own_ending(*host, own_.host)))
       to.push_back(std::move(*name));
     else
       wrong(cause::bad_answer, "an address in the API server's response does not form a valid node name");

@@ -34,6 +34,7 @@ std::string changes_target(kubernetes const& of);
 struct alike {
   std::string_view basename;
   bool is_v6 = false; // its host is such an address: of a service with both families these count
+  std::string_view host{}; // The others' host names end in a dot if this does.
 };
 
 struct endpoints {

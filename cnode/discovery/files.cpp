@@ -63,13 +63,21 @@ std::string_view without_comment(std::string_view line) {
   return line;
 }
 
+// After a quote, a bracket, an address or another dot, it can only end an Erlang term.
+bool is_dot_of_host(std::string_view host, std::string_view own_host) {
+  auto const bare = without_trailing_dot(host);
+  bool const is_quoted = bare.ends_with("\u2019") || bare.ends_with("\u201d"); // is_host() takes these.
+  return is_host(bare) && !is_quoted && with_own_ending(bare, own_host) == host;
+}
+
 // Removes the syntax around a name that was copied from a list in Erlang, Elixir, JSON or YAML.
-std::string_view bare_name(std::string_view item) {
+std::string_view bare_name(std::string_view item, std::string_view own_host) {
   static constexpr std::array<std::pair<std::string_view, std::string_view>, 5> quotes{
       {{"'", "'"}, {"\"", "\""}, {":\"", "\""}, {"\u2018", "\u2019"}, {"\u201c", "\u201d"}}};
   item = base::trim(item);
   if (item.starts_with("- ") || item.starts_with('[')) item = base::trim(item.substr(1));
-  if (item.ends_with('.')) item = base::trim(item.substr(0, item.size() - 1));
+  if (item.ends_with('.') && !is_dot_of_host(base::host_of(item), own_host))
+    item = base::trim(item.substr(0, item.size() - 1));
   if (item.ends_with(']') && item.find('[') == std::string_view::npos)
     item = base::trim(item.substr(0, item.size() - 1));
   for (auto const& [open, close] : quotes)
@@ -91,7 +99,7 @@ std::optional<std::string_view> find_wrong_in_listed_name(std::string_view name)
   }
   auto const host = base::host_of(name);
   if (host.find(':') == std::string_view::npos)
-    return is_host(host.substr(0, host.size() - (host.ends_with('.') ? 1 : 0)))
+    return is_host(without_trailing_dot(host))
                ? std::nullopt
                : std::optional<std::string_view>("the host is not a valid host name");
   if (base::read_address(host.substr(0, host.find('%')))) return std::nullopt;
@@ -114,7 +122,7 @@ file_content read_hosts_file(std::string_view text, std::size_t entries_max) {
       auto const term = rest.substr(0, std::min({rest.find(". "), rest.find(".\t"), rest.size()}) + 1);
       rest = base::trim(rest.substr(term.size()));
       auto host = host_in(term);
-      if (!host || !is_host(*host)) {
+      if (!host || !is_host(without_trailing_dot(*host))) {
         found.wrong(line.number, host ? "it has no host name" : "it is not 'host'. with its dot");
         break;
       }
@@ -123,7 +131,7 @@ file_content read_hosts_file(std::string_view text, std::size_t entries_max) {
   return found.take();
 }
 
-file_content read_node_file(std::string_view text, std::size_t entries_max) {
+file_content read_node_file(std::string_view text, std::size_t entries_max, std::string_view own_host) {
   auto const decoded = base::decode_text(text);
   if (!decoded) return unreadable(decoded.error());
   collector found(entries_max);
@@ -131,7 +139,7 @@ file_content read_node_file(std::string_view text, std::size_t entries_max) {
     for (auto rest = without_comment(base::trim(line.text)); !rest.empty();) {
       auto const item = rest.substr(0, rest.find_first_of(",;"));
       rest.remove_prefix(std::min(item.size() + 1, rest.size()));
-      auto const name = bare_name(item);
+      auto const name = bare_name(item, own_host);
       if (name.empty()) continue;
       if (auto const why = find_wrong_in_listed_name(name))
         found.wrong(line.number, *why);

@@ -23,6 +23,7 @@ struct file_content {
 };
 
 file_content read_hosts_file(std::string_view text, std::size_t entries_max);
-file_content read_node_file(std::string_view text, std::size_t entries_max);
+// A dot after an unquoted name may end an Erlang term, so it stays only if `own_host` ends in a dot too.
+file_content read_node_file(std::string_view text, std::size_t entries_max, std::string_view own_host = {});
 
 } // namespace remora::discovery

@@ -43,6 +43,12 @@ std::vector<question> names_of(std::vector<std::string> const& hosts, std::strin
   return out;
 }
 
+// A list that has this node's own host only with a dot that its name lacks uses dots to avoid the search domains.
+bool has_dots_only_for_dns(epmd_hosts const& s, std::string_view own_node) {
+  std::string const own(base::host_of(own_node));
+  return std::ranges::count(s.hosts, own + '.') > 0 && std::ranges::count(s.hosts, own) == 0;
+}
+
 std::string in_quotes(std::string_view foreign) {
   std::string out = "`";
   for (char const c : foreign.substr(0, quoted_max)) out += c >= ' ' && c < 0x7f ? c : '?';
@@ -94,9 +100,9 @@ struct answer_reader {
     return nullptr;
   }
 
-  void names_at(epmd_names const& q) {
+  void names_at(std::string_view host) {
     if (auto const* const a = as<names>())
-      for (auto const& name : a->list) add(out, name, q.host);
+      for (auto const& name : a->list) add(out, name, host);
   }
   void addresses_of(std::string_view basename) {
     if (auto const* const a = as<addresses>())
@@ -109,23 +115,28 @@ struct answer_reader {
   void operator()(node_list const& s) {
     for (auto const& node : s.nodes) add(out, node);
   }
-  void operator()(epmd_hosts const&) { names_at(std::get<epmd_names>(asked)); }
+  void operator()(epmd_hosts const& s) {
+    std::string_view const host = std::get<epmd_names>(asked).host;
+    names_at(has_dots_only_for_dns(s, own_node) ? without_trailing_dot(host) : host);
+  }
   void operator()(dns_name const& s) { addresses_of(name_or_own(s.basename, own_node)); }
   void operator()(dns_service const& s) {
     auto const* const a = as<targets>();
     if (a == nullptr) return;
     for (auto const& t : a->list)
       if (t.host != "." && !t.host.empty()) // RFC 2782: decidedly not available
-        add(out, name_or_own(s.basename, own_node), t.host);
+        add(out, name_or_own(s.basename, own_node), with_own_ending(t.host, base::host_of(own_node)));
   }
   void operator()(kubernetes const& s) {
     auto const* const a = as<document>();
     if (a == nullptr || is_large(out, a->body.size(), limit.document_bytes_max, "the API server's document"))
       return;
     auto const address = own_address(own_node);
-    auto found =
-        read_endpoints(s, {.basename = name_or_own(s.basename, own_node), .is_v6 = address && address->v6},
-                       *a, limit.nodes_max);
+    auto found = read_endpoints(s,
+                                {.basename = name_or_own(s.basename, own_node),
+                                 .is_v6 = address && address->v6,
+                                 .host = base::host_of(own_node)},
+                                *a, limit.nodes_max);
     out.nodes = std::move(found.nodes);
     out.kept = std::move(found.not_ready);
     out.trouble = std::move(found.trouble);
@@ -134,7 +145,7 @@ struct answer_reader {
   void operator()(kubernetes_dns const& s) { addresses_of(name_or_own(s.basename, own_node)); }
   void operator()(multicast const&) {}
   void operator()(hosts_file const& s) {
-    if (auto const* const q = std::get_if<epmd_names>(&asked)) return names_at(*q);
+    if (auto const* const q = std::get_if<epmd_names>(&asked)) return names_at(q->host);
     auto const* const a = as<text>();
     if (a == nullptr || is_large(out, a->what.size(), limit.file_bytes_max, s.path)) return;
     auto const content = read_hosts_file(a->what, limit.hosts_max);
@@ -144,7 +155,7 @@ struct answer_reader {
   void operator()(node_file const& s) {
     auto const* const a = as<text>();
     if (a == nullptr || is_large(out, a->what.size(), limit.file_bytes_max, s.path)) return;
-    auto content = read_node_file(a->what, limit.nodes_max);
+    auto content = read_node_file(a->what, limit.nodes_max, base::host_of(own_node));
     entries(content);
     out.nodes = std::move(content.entries);
   }
@@ -163,7 +174,8 @@ bool asks_for_both_families(source const& s, std::string_view own_node) {
 
 bool lists_for_others(source const& s, std::string_view own_node) {
   auto const address = own_address(own_node);
-  bool const alone = base::host_of(own_node) == "localhost" || (address && address->is_loopback());
+  bool const alone =
+      without_trailing_dot(base::host_of(own_node)) == "localhost" || (address && address->is_loopback());
   if (alone) return false; // nobody else reaches this node, nor does it reach anybody
   if (auto const* const e = std::get_if<epmd_hosts>(&s))
     return std::any_of(e->hosts.begin(), e->hosts.end(),

@@ -35,6 +35,17 @@ bool is_host(std::string_view text) {
   });
 }
 
+std::string_view without_trailing_dot(std::string_view host) {
+  return host.substr(0, host.size() - (host.ends_with('.') ? 1 : 0));
+}
+
+std::string with_own_ending(std::string_view host, std::string_view own_host) {
+  if (host.ends_with("..")) return std::string(host); // It stays invalid.
+  std::string bare(without_trailing_dot(host));
+  bool const is_address = bare.find(':') != std::string::npos || base::read_address(bare);
+  return own_host.ends_with('.') && !is_address ? bare + '.' : bare;
+}
+
 bool is_node_name(std::string_view text) {
   auto const at = text.find('@');
   return at != std::string_view::npos && is_plain(text.substr(0, at)) && is_plain(text.substr(at + 1)) &&
@@ -76,10 +87,8 @@ std::optional<std::string> make_node_name(std::string_view basename, std::string
     if (!address) return std::nullopt;
     literal = base::write_address(*address);
     host = literal;
-  } else if (host.ends_with('.')) {
-    host.remove_suffix(1);
   }
-  if (!is_host(host)) return std::nullopt;
+  if (!is_host(without_trailing_dot(host))) return std::nullopt;
   std::string out(basename);
   out += '@';
   out += host;

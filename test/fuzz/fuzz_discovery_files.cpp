@@ -40,18 +40,23 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
   check_shape(hosts, text, entries_max);
   std::string written = "%\n"; // U+FEFF at the beginning of a file is none of a name
   for (auto const& host : hosts.entries) {
-    must(discovery::is_host(host), "a host can stand in a name");
+    must(discovery::is_host(discovery::without_trailing_dot(host)), "a host can stand in a name");
     written += "'" + host + "'.\n";
   }
   check_again(hosts, written, discovery::read_hosts_file);
 
-  auto const nodes = discovery::read_node_file(text, entries_max);
-  check_shape(nodes, text, entries_max);
-  written = "#\n";
-  for (auto const& node : nodes.entries) {
-    must(discovery::is_node_name(node), "a node has a name");
-    written += "'" + node + "'\n";
+  for (std::string_view const own_host : {"own.host", "own.host."}) {
+    auto const read = [&](std::string_view file, std::size_t max) {
+      return discovery::read_node_file(file, max, own_host);
+    };
+    auto const nodes = read(text, entries_max);
+    check_shape(nodes, text, entries_max);
+    written = "#\n";
+    for (auto const& node : nodes.entries) {
+      must(discovery::is_node_name(node), "a node has a name");
+      written += "'" + node + "'\n";
+    }
+    check_again(nodes, written, read);
   }
-  check_again(nodes, written, discovery::read_node_file);
   return 0;
 }

@@ -145,7 +145,7 @@ TEST_CASE("discovery: what is no address") {
 
 TEST_CASE("discovery: names are made of a basename and a host") {
   CHECK(make_node_name("app", "host") == "app@host");
-  CHECK(make_node_name("app", "a.example.org.") == "app@a.example.org");
+  CHECK(make_node_name("app", "a.example.org.") == "app@a.example.org.");
   CHECK(make_node_name("app", "10.0.0.1") == "app@10.0.0.1");
   CHECK(make_node_name("app", "FD00:0::1") == "app@fd00::1");
   CHECK(make_node_name("app", "[fd00::1]") == "app@fd00::1");
@@ -233,6 +233,38 @@ TEST_CASE("discovery: each addressing of a Kubernetes document; not-ready addres
   auto const none = read_list(addressing::ip, R"({"kind":"EndpointsList","items":[]})");
   CHECK(none.nodes.empty());
   CHECK_FALSE(none.trouble);
+}
+
+TEST_CASE("discovery: each source lists nodes whose host ends in a dot") {
+  auto const nodes = [](source const& s, answer const& a, std::string_view own_node) {
+    return read(s, questions_of(s, own_node).back(), a, own_node, {}).nodes;
+  };
+  names const registered{{"b"}};
+  CHECK(nodes(epmd_hosts{{""}}, registered, "me@own.host.") == strings{"b@own.host."});
+  for (auto const* const own : {"me@own.host", "me@own.host."}) {
+    CHECK(nodes(epmd_hosts{{"db.test."}}, registered, own) == strings{"b@db.test."});
+    CHECK(nodes(epmd_hosts{{"db.test"}}, registered, own) == strings{"b@db.test"});
+    CHECK(read(hosts_file{"f"}, epmd_names{"db.test."}, registered, own, {}).nodes == strings{"b@db.test."});
+  }
+  epmd_hosts const absolute{{"own.host.", "db.test."}};
+  CHECK(nodes(absolute, registered, "me@own.host") == strings{"b@db.test"});
+  CHECK(nodes(absolute, registered, "me@own.host.") == strings{"b@db.test."});
+
+  for (std::string const dot : {"", "."}) {
+    auto const own = "me@own.host" + dot;
+    CHECK(nodes(node_file{"f"}, text{"b@db.test.\n"}, own) == strings{"b@db.test" + dot});
+    targets const records{{{.host = "one.test"}, {.host = "two.test."}, {.host = "10.0.0.1"}}};
+    CHECK(nodes(dns_service{"", "_s._tcp.test"}, records, own) ==
+          strings{"me@one.test" + dot, "me@two.test" + dot, "me@10.0.0.1"});
+    document const listed{.status = 200, .body = std::string(endpoints_list)};
+    auto pods = cluster();
+    CHECK(nodes(pods, listed, own).at(0) == "app@10.2.0.7");
+    pods.how = addressing::pod;
+    CHECK(nodes(pods, listed, own).at(0) == "app@10-2-0-7.prod.pod.cluster.local" + dot);
+    pods.how = addressing::hostname;
+    pods.domain = "cluster.local.";
+    CHECK(nodes(pods, listed, own).at(0) == "app@web-0.web.prod.svc.cluster.local" + dot);
+  }
 }
 
 TEST_CASE("discovery: what is wrong in a Kubernetes document is said, the rest counts") {

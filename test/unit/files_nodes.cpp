@@ -24,10 +24,32 @@ TEST_CASE("node list: every saved form gives the nodes of the clean file") {
                 "# caf\xe9\na@10.0.0.1\nb@fd00::1"});
   for (auto const& form : forms) {
     CAPTURE(form);
-    auto const read = discovery::read_node_file(form, 10);
-    CHECK(read.entries == strings{"a@10.0.0.1", "b@fd00::1"});
-    CHECK_FALSE(read.wrong);
+    for (auto const* const own_host : {"own.host", "own.host."}) {
+      auto const read = discovery::read_node_file(form, 10, own_host);
+      CHECK(read.entries == strings{"a@10.0.0.1", "b@fd00::1"});
+      CHECK_FALSE(read.wrong);
+    }
   }
+}
+
+TEST_CASE("node list: a host keeps its dot in quotes, or if this node's host has one") {
+  auto const read = [](std::string const& text, std::string_view own_host) {
+    return discovery::read_node_file(text, 10, own_host).entries;
+  };
+  for (auto const& form : test::saved_forms("a@h.x.\n- b@h.x. # second\nc@h.x., d@h.x\n")) {
+    CHECK(read(form, "own.") == strings{"a@h.x.", "b@h.x.", "c@h.x.", "d@h.x"});
+    CHECK(read(form, "own") == strings{"a@h.x", "b@h.x", "c@h.x", "d@h.x"});
+  }
+  for (auto const* const own_host : {"own", "own."}) {
+    for (std::string const dotted : {"'a@h.'", "'a@h.'.", "[\"a@h.\"].", "a@h.."})
+      CHECK_MESSAGE(read(dotted, own_host) == strings{"a@h."}, dotted);
+    for (std::string const plain : {"a@h", "'a@h'.", "[a@h].", "a@h .", "\u2018a@h\u2019."})
+      CHECK_MESSAGE(read(plain, own_host) == strings{"a@h"}, plain);
+  }
+  for (auto const& form : test::saved_forms("'a.example.'.\n'localhost.'. b.\n"))
+    CHECK(discovery::read_hosts_file(form, 10).entries == strings{"a.example.", "localhost.", "b"});
+  for (auto const* const bad : {"'a..'.", "'.'."})
+    CHECK(discovery::read_hosts_file(bad, 10).wrong == "line 1: it has no host name");
 }
 
 TEST_CASE("node list: punctuation is reported with its line and never dialled") {
@@ -49,10 +71,10 @@ TEST_CASE("node list: .hosts.erlang in every saved form, and with Erlang's escap
 
 // Discovery drops no node after an answer that has a complaint.
 TEST_CASE("node list: UTF-16 and UTF-32 are reported, and are not an empty list") {
-  for (auto const read : {discovery::read_node_file, discovery::read_hosts_file})
-    for (auto const& form : test::wide_forms("'a@h'.\nb.\n")) {
-      CHECK(read(form, 10).entries.empty());
-      CHECK(read(form, 10).wrong == test::wide_refusal);
+  for (auto const& form : test::wide_forms("'a@h'.\nb.\n"))
+    for (auto const& read : {discovery::read_node_file(form, 10), discovery::read_hosts_file(form, 10)}) {
+      CHECK(read.entries.empty());
+      CHECK(read.wrong == test::wide_refusal);
     }
 }
 
