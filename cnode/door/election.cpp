@@ -37,6 +37,7 @@
 //   {leader, Node, Term, Token}   {no_leader, Term}
 //   {led, Name, Node, Token}      {unled, Name}         named elections, as their leader tells everybody
 //   {held, Name, Pid, Token}      {unheld, Name, Pid}   by a candidate of this node
+//   {no_room, Name}                                     the leader is at a limit; the candidate tries each second
 //   {abstains, Text | none}                             why this node does not vote now
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
@@ -240,6 +241,9 @@ void tell_stream(mirror_changes& to, raft::news const& n) {
                          to.changed(*make(tup(am("unled"), l.name)));
                        else
                          to.changed(*make(tup(am("led"), l.name, l.node, l.token)));
+                     },
+                     [&](raft::name_refused const& r) {
+                       if (!shard::parse_name(r.name)) to.changed(*make(tup(am("no_room"), r.name)));
                      },
                      [&](raft::abstains const& a) {
                        to.changed(*(a.text.empty() ? make(tup(am("abstains"), am("none")))

@@ -46,6 +46,10 @@ struct election_narrator {
     return line(level_of(e.name), fmt::format("this node no longer holds the election {}", e.name),
                 {{"what", "name_lost"}, {"name", e.name}});
   }
+  node::notice operator()(raft::name_refused const& e) const {
+    return line("debug", fmt::format("the leader has no room for the election {}", e.name),
+                {{"what", "name_refused"}, {"name", e.name}});
+  }
   node::notice operator()(raft::name_led const& e) const {
     return line("debug",
                 e.node.empty()

@@ -199,7 +199,10 @@ void name_client::answered(wire::claims_reply const& r, base::time_point now, st
     auto const at = owners_.find(c.owner);
     if (at == owners_.end()) continue;
     auto& o = at->second;
-    if (r.all[i] == wire::verdict::full) refused_.emplace(now + full_pause, c.owner);
+    if (r.all[i] == wire::verdict::full) {
+      refused_.emplace(now + full_pause, c.owner);
+      out.emplace_back(name_refused{c.owner, o.name});
+    }
     bool const still = c.what == wire::claim::kind::hold && o.token == c.token;
     if (still && r.all[i] == wire::verdict::taken) o.term = term_;
     if (still && r.all[i] == wire::verdict::refused) lose(c.owner, o, out);

@@ -100,6 +100,7 @@ std::string describe(news const& n) {
           [](leader_lost const& e) { return fmt::format("leader_lost term {}", e.term); },
           [](configured const& e) { return "configured " + describe(e.config); },
           [](name_won const& e) { return fmt::format("name_won {} {} token {}", e.owner, e.name, e.token); },
+          [](name_refused const& e) { return fmt::format("name_refused {} {}", e.owner, e.name); },
           [](name_lost const& e) { return fmt::format("name_lost {} {}", e.owner, e.name); },
           [](name_led const& e) {
             return e.node.empty() ? fmt::format("name_led {} by nobody", e.name)
@@ -137,15 +138,13 @@ std::string describe(effect const& e) {
 
 std::string way_out(options const& o, std::string_view own_node) {
   if (has_lease(o))
-    return fmt::format("singletons and fenced names wait until a node of this application holds the {} {}",
+    return fmt::format("there is no leader until a node of this application holds the {} {}",
                        words_of(o).lease, o.kubernetes_lease + o.postgres_lease);
   if (o.cluster_size == 0)
-    return "a majority of the voters must run and be connected, each with a state directory; singletons and "
-           "fenced names wait for it";
-  return fmt::format(
-      "singletons and fenced names wait for the missing nodes; if those have stopped for good, run "
-      "`remora election recover --node {}` on that node's host",
-      own_node);
+    return "a majority of the voters must run and be connected, each with a state directory";
+  return fmt::format("the election waits for the missing nodes; if those have stopped for good, run "
+                     "`remora election recover --node {}` on that node's host",
+                     own_node);
 }
 
 } // namespace remora::raft

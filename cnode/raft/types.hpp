@@ -359,6 +359,10 @@ struct name_lost { // .. no more
   std::uint64_t owner = 0;
   std::string name;
 };
+struct name_refused { // The leader has no room for this candidate, which goes on campaigning.
+  std::uint64_t owner = 0;
+  std::string name;
+};
 struct name_led { // as the leader tells everybody; an empty node: nobody holds it
   std::string name;
   std::string node;
@@ -374,8 +378,8 @@ struct distrusted { // what it says is not heard: said once for each node and ca
   std::string node;
   std::string text;
 };
-using news = std::variant<leader_elected, leader_lost, configured, name_won, name_lost, name_led, abstains,
-                          foreign_cluster, distrusted>;
+using news = std::variant<leader_elected, leader_lost, configured, name_won, name_lost, name_refused,
+                          name_led, abstains, foreign_cluster, distrusted>;
 std::string describe(news const& n);
 struct tell {
   raft::news news;

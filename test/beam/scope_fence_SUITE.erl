@@ -11,7 +11,7 @@
 
 cases() -> [one_yes, tokens_grow, many, beside_other_modes, nobody_without_a_majority, companion_is_killed, vm_hangs, keeper_is_killed,
             ended_while_it_waits, renewal_spares_an_unregister, abandoned_put_is_withdrawn, drained,
-            election_is_restarted, history].
+            election_is_restarted, cluster_is_full, history].
 
 peers() -> [shim_ct:peer_opts(?MODULE) || _ <- [1, 2, 3, 4]].
 
@@ -274,7 +274,29 @@ drained(Config) ->
     ?assertEqual(Pid, found(Other, k)),
     Next = idle(Other),
     Later = wait_until(fun() -> case fence(Other, k, Next) of {ok, T} -> T; {error, {taken, Pid}} -> false end end, 10_000), % until it is known there
-    ?assert(Later > Token).
+    ?assert(Later > Token),
+    ?assertEqual({error, draining}, fence(Vm, new, idle(Vm), 1_000)).
+
+%% Neither VM is at its own limit.
+cluster_is_full(Config) ->
+    [Vm | Others] = vms(Config),
+    {ok, _} = fence(Vm, first, idle(Vm)),
+    Fillers = [{Other, fill_elections(Other, 5_000)} || Other <- Others],
+    IsFull = fun() -> fence(Vm, make_ref(), idle(Vm), 30_000) =:= {error, full} end,
+    wait_until(IsFull, 30_000),
+    [true = rcall(Other, erlang, exit, [Pid, kill]) || {Other, Pid} <- Fillers],
+    wait_until(fun() -> is_ok(fence(Vm, last, idle(Vm))) end, 30_000).
+
+fill_elections(Vm, Count) ->
+    Pid = idle(Vm),
+    Campaign = fun(N) -> remora_election:campaign(lists:concat([node(), N]), Pid) end,
+    ok = remora_ct:run(Vm, fun() ->
+        Parts = [shimnode:in_background(fun() -> lists:map(Campaign, lists:seq(N, Count, 50)) end)
+                 || N <- lists:seq(1, 50)],
+        [ok] = lists:usort(lists:flatmap(fun shimnode:result/1, Parts)),
+        ok
+    end, 60_000),
+    Pid.
 
 fences(Vm) -> element(2, rcall(Vm, sys, get_state, [remora_fences, 60_000])).
 

@@ -218,6 +218,22 @@ TEST_CASE("election, limits: candidates of this node, and what a name may be") {
         1); // the leader takes campaigns_max of a node, the client two times as many
 }
 
+TEST_CASE("election, limits: a candidate hears that the leader has no room, and wins when there is some") {
+  raft_cluster c;
+  c.limits.names_max = 1;
+  c.form({"a", "b", "c"});
+  c.pass(1s);
+  c.on("a", raft::campaign{1, "n"});
+  c.pass(200ms);
+  c.on("b", raft::campaign{1, "m"});
+  c.pass(200ms);
+  CHECK(c.told<raft::name_refused>("a").empty());
+  CHECK(c.told<raft::name_refused>("b").size() == 1);
+  c.on("a", raft::withdraw{1});
+  c.pass(3s);
+  CHECK(c.told<raft::name_won>("b").size() == 1);
+}
+
 TEST_CASE("election, limits: many names fit into messages, in parts") {
   raft_cluster c;
   c.form({"a", "b", "c"});

@@ -33,7 +33,8 @@
     fences = #{} :: #{key() => #fence{}},
     by_election = #{} :: #{binary() => key()},
     by_subscription = #{} :: #{reference() => key()},
-    leases = remora_lease:new() :: remora_lease:leases()
+    leases = remora_lease:new() :: remora_lease:leases(),
+    refusals = none :: reference() | none % It is the subscription to `no_room'.
 }).
 
 -spec start_link() -> gen_server:start_ret().
@@ -124,9 +125,19 @@ handle_call({register, Key, Pid, Metadata, Deadline}, From, Before) ->
         {Left, {ok, Pid}, #{Key := Fence}} -> {noreply, renew(Key, wanted(Key, From, Left, Metadata, Fence), State)};
         {Left, _, _} ->
             Fence = wanted(Key, From, Left, Metadata, #fence{election = election(Key), pid = Pid}),
-            {noreply, campaign(Key, Fence, give_back(Key, State))} % what was held for another process is over
+            Free = give_back(Key, State), % what was held for another process is over
+            {noreply, campaign(Key, Fence, hear_refusals(Free))}
     end;
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
+
+%% It subscribes at the first registration, and again if the subscriptions have been lost.
+-spec hear_refusals(#state{}) -> #state{}.
+hear_refusals(#state{refusals = Old} = State) ->
+    case remora_subscriptions:exists(no_room, Old)
+         orelse remora_subscriptions:subscribe(no_room, self()) of
+        {ok, Ref} -> State#state{refusals = Ref};
+        _ -> State
+    end.
 
 %% A process may end while it waits, and its successor is the next to ask.
 without_ended(Key, #state{fences = Fences} = State) ->
@@ -196,6 +207,8 @@ handle_cast(_Other, State) -> {noreply, State}.
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info({remora_scope, Ref, _}, #state{by_subscription = Keys} = State) when is_map_key(Ref, Keys) ->
     {noreply, changed(maps:get(Ref, Keys), State)};
+handle_info({remora_election, Ref, {no_room, Name}}, #state{refusals = Ref} = State) ->
+    {noreply, on_all({[{failed, Name, too_many}], State#state.leases}, State)};
 handle_info({timeout, Timer, {late, Key}}, #state{fences = Fences} = State) ->
     case Fences of
         #{Key := #fence{wanted = {_, Timer}}} -> {noreply, give_up(Key, nobody(), State)};
@@ -226,11 +239,12 @@ on({failed, _, too_many}, Key, State) -> give_up(Key, full, State);
 on({failed, _, Why}, Key, State) -> give_up(Key, Why, State);
 on(_HolderChanged, Key, State) -> changed(Key, State).
 
-%% Why nobody said yes or no.
+%% Why nobody said yes or no. A node that drains wins no election.
 nobody() ->
-    case remora_election:current_leader() of
-        {ok, _, _} -> busy;
-        {error, Why} -> Why
+    case {remora_services:is_drained(), remora_election:current_leader()} of
+        {true, _} -> draining;
+        {false, {ok, _, _}} -> busy;
+        {false, {error, Why}} -> Why
     end.
 
 %% If no caller waits, the election was won again, and the holder gets the new token. The store checks that it still has

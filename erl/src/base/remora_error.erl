@@ -180,7 +180,10 @@ text({left, Pending}) when is_list(Pending) ->
 
 text(key_too_large) -> "The key is larger than 1 KiB in the external term format.";
 text(metadata_too_large) -> "The metadata is larger than 4 KiB in the external term format.";
-text(full) -> "This VM has reached its limit in the scope: 4,000,000 entries, or 1 GiB of keys and metadata.";
+text(full) ->
+    "This VM has reached its limit in the scope: 4,000,000 entries, or 1 GiB of keys and metadata. "
+    "For a fenced name, the cluster may have reached its limit of 10,000 named elections.";
+text(draining) -> "This node is draining, so it wins no fenced name. Register it on another node.";
 text(not_local) -> "The process runs on another node. Make the call on that node.";
 text(not_there) -> "No process of this VM holds the name, or the process is not a member of the group.";
 text(withdrawn) -> "The process exited, or the name was unregistered, before the registration completed.";

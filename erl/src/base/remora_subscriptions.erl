@@ -13,7 +13,8 @@
 
 -type topic() :: sigterm | sigterm_last | events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
                | members | {feature, binary()} | leader | {leader, binary()} | {native, atom()} | {native, atom(), {name | group, term()}}
-               | {native, atom(), {prefix, binary()}} | {native, atom(), {watch, Group :: term()}}.
+               | {native, atom(), {prefix, binary()}} | {native, atom(), {watch, Group :: term()}}
+               | no_room. % The leader has refused a campaign of this node at one of its limits.
 -type subscription() :: {topic(), reference(), pid()}.
 
 %% @doc Pid gets the messages of this topic, until it ends or unsubscribe/1.

@@ -271,6 +271,7 @@ answer({error, {option, Key, Text}}) ->
     {error, {refused, iolist_to_binary(["invalid option ", remora_text:text(Key), ": ", remora_text:text(Text)])}};
 answer({error, Why}) when Why =:= timeout; Why =:= not_running -> {error, {unavailable, Why}};
 answer({error, Why}) when Why =:= not_found; Why =:= not_there; Why =:= not_held; Why =:= not_fenced -> {error, not_found};
+answer({error, draining}) -> {error, {refused, <<"this node is draining">>}};
 answer({error, Why}) when Why =:= not_configured; Why =:= not_started -> {error, no_election};
 answer({error, Why}) when Why =:= not_local; Why =:= key_too_large; Why =:= metadata_too_large; Why =:= full;
                           Why =:= busy; Why =:= withdrawn; Why =:= no_leader; Why =:= fenced -> {error, Why};

@@ -90,6 +90,7 @@ tell_one({native, Scope, Of, Event}) ->
 tell_one({membership, Event}) -> to([members], remora_membership, Event);
 tell_one({election, Event}) -> to([leader], remora_election, Event);
 tell_one({named, Name, Event}) -> to([{leader, Name}], remora_election, Event);
+tell_one({no_room, Name}) -> to([no_room], remora_election, {no_room, Name});
 tell_one(_ForTheStore) -> ok.
 
 -spec tell_native(atom(), {name | group, term()} | {group, term(), ForWatchers :: tuple()}, tuple()) -> ok.

@@ -97,6 +97,7 @@ change({unheld, Name, Pid}, {_, Services, _}) when is_binary(Name), is_pid(Pid) 
     true = set_holders(Name, lists:delete(Pid, holders(Name, Services)), Services),
     [{named, Name, {unheld, Name, Pid}} || was_there({held, Name, Pid}, Services)];
 change({asked_back, Name, Pid}, _) when is_binary(Name), is_pid(Pid) -> [{named, Name, {asked_back, Name, Pid}}];
+change({no_room, Name}, _) when is_binary(Name) -> [{no_room, Name}];
 change({draining, Is}, _) when is_boolean(Is) -> set_drained(Is), announce_drain(), [];
 change({abstains, none}, {_, Services, _}) ->
     [{election, {abstains, none}} || was_there(abstains, Services)];

@@ -179,7 +179,8 @@ pub type ScopeError {
   KeyTooLarge
   /// Metadata has at most 4 KiB.
   MetadataTooLarge
-  /// This VM has reached its limit of entries in the scope.
+  /// This VM has reached its limit of entries in the scope. For a fenced name,
+  /// the cluster may have reached its limit of named elections.
   Full
   /// Too many registrations wait. Try again.
   Busy
@@ -1409,7 +1410,7 @@ pub fn describe_scope_error(error: ScopeError) -> String {
     KeyTooLarge -> "the key is larger than the limit of 1 KiB"
     MetadataTooLarge -> "the metadata is larger than the limit of 4 KiB"
     Full ->
-      "this VM has reached its limit of 4,000,000 entries or 1 GiB in the scope"
+      "this VM has reached its limit of 4,000,000 entries or 1 GiB in the scope, or the cluster its limit of 10,000 fenced names"
     Busy -> "too many registrations are pending; try again"
     Withdrawn ->
       "the process exited or unregistered before the registration finished"
