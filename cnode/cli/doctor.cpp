@@ -54,6 +54,9 @@ void check_own_chain(client_options const& o, io::tls_peers peers, std::vector<f
   if (!tls || !*tls) return; // The visit reports options that are wrong.
   auto const first = io::own_expiry(**tls, peers);
   if (!first) return out.push_back({"TLS files", health::ill, first.error()});
+  if (!io::verifies_peers(**tls))
+    return out.push_back({"TLS files", health::well,
+                          fmt::format("this command's {}; {}", first->describe(), face::unverified_note)});
   bool const has_expired = first->has_passed();
   out.push_back({"TLS files", has_expired ? health::ill : health::well, "this command's " + first->describe(),
                  has_expired ? todo_for("certificate_ends") : std::string()});
@@ -267,8 +270,9 @@ int doctor(client_options const& o, std::string const& node) {
 }
 
 int doctor_here(client_options o, std::string usual_node) {
-  std::vector<finding> found{check_descriptors(), check_cookie(o), check_epmd(o, "127.0.0.1"),
-                             check_host(o, short_host())};
+  std::vector<finding> found{check_descriptors(), check_cookie(o)};
+  if (o.port == 0) found.push_back(check_epmd(o, "127.0.0.1"));
+  found.push_back(check_host(o, short_host()));
   std::vector<finding> of_node;
   auto peers = io::tls_peers::any;
   if (usual_node.empty())

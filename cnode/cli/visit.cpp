@@ -158,13 +158,14 @@ void print_foreign(std::string_view text) {
   }
 }
 
-// An alert need not say that the cause is an expiry, so io::tls adds that of this side's own chain.
-visit::failure classify(std::string_view why) {
-  auto const has = [why](std::string_view words) { return why.find(words) != std::string_view::npos; };
-  if (has(dist::closed_unanswered_text)) return visit::failure::unanswered;
-  if (has("it speaks TLS")) return visit::failure::needs_tls;
-  if (!has(dist::refused_by_us) && !has(dist::refused_by_peer)) return visit::failure::other;
-  return has(" expired") ? visit::failure::expired : visit::failure::refused;
+visit::failure classify(node::no_connection const& why) {
+  if (why.word == node::closed_unanswered) return visit::failure::unanswered;
+  switch (why.cause) {
+  case dist::failure_cause::needs_tls: return visit::failure::needs_tls;
+  case dist::failure_cause::tls_refused: return visit::failure::refused;
+  case dist::failure_cause::tls_expired: return visit::failure::expired;
+  default: return visit::failure::other;
+  }
 }
 
 } // namespace
@@ -172,12 +173,12 @@ visit::failure classify(std::string_view why) {
 int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code interrupted) {
   int code = attempt(work, interrupted, false);
   if (!has_tried_ || connected_) return code;
-  cause_ = classify(why_);
+  cause_ = classify(unreached_);
   if (cause_ == failure::expired && outlasts_expiry_) {
     outlasted_ = std::exchange(why_, {});
     code = attempt(work, interrupted, true);
     if (!has_tried_ || connected_) return code;
-    if (why_ == io::lacks_owner_socket)
+    if (unreached_.cause == dist::failure_cause::no_owner_socket)
       why_ = outlasted_;
     else
       cause_ = failure::other;
@@ -227,8 +228,11 @@ int visit::attempt(std::function<node::task<int>(node::self)> const& work, exit_
   int code = interrupted;
   us.spawn([&](node::self me) -> node::task<> {
     try {
-      connected_ = co_await me.connect(etf::atom(node_));
+      auto const reached = co_await me.reach(etf::atom(node_));
+      connected_ = reached.has_value();
       if (connected_) code = co_await work(me);
+      else
+        unreached_ = reached.error();
     } catch (std::exception const& e) { // Otherwise only this process would end, and the command would hang.
       code = refused(e.what());
     }
@@ -250,13 +254,12 @@ void visit::hear(io::event const& e) {
   for (auto const& [key, value] : e.fields)
     if ((key == "reason" || key == "detail") && !value.empty() && value != node::closed_unanswered)
       why_ += (why_.empty() ? "" : ": ") + value;
-  handshake_ = e.name == "handshake_failed";
 }
 
 std::string visit::no_connection() const {
   auto text =
       fmt::format("cannot connect to {}: {}", node_, why_.empty() ? "it did not answer in time" : why_);
-  bool const is_closed = handshake_ && why_.starts_with("connection_closed");
+  bool const is_closed = unreached_.word == "handshake_closed";
   if (cause_ == failure::unanswered && !over_tls_)
     text += " (see --dist-tls-optfile)";
   else if (is_closed && is_cookie_trusted_ && cause_ == failure::other)
@@ -264,11 +267,11 @@ std::string visit::no_connection() const {
         fmt::format("{} closed the connection during the handshake, although its VM answers; the VM may be "
                     "replacing it, so try again",
                     node_);
-  else if (is_closed && why_.find("TLS") == std::string::npos)
+  else if (is_closed && unreached_.cause != dist::failure_cause::tls_failed)
     text = fmt::format("{} closed the connection during the handshake; most likely its cookie differs from "
                        "this one: check --cookie-file, REMORA_COOKIE or ~/.erlang.cookie{}",
                        node_, over_tls_ ? "" : "; or it speaks TLS, which needs --dist-tls-optfile");
-  if (handshake_ && why_.starts_with(dist::describe(dist::handshake_error::not_allowed)))
+  if (unreached_.word == dist::name_of(dist::handshake_error::not_allowed))
     text = fmt::format("{} does not admit this command, and its log says why. Name a remora node, such as "
                        "the VM's companion, and run the command on its host, as its user or as root. "
                        "Otherwise net_kernel:allow/1 in the VM must list the host {}{}",

@@ -75,13 +75,13 @@ private:
   client_options const& options_;
   std::string node_;
   std::string own_host_; // In the name of this command.
-  std::string why_;
+  std::string why_;      // It is only shown, and `unreached_` decides.
+  node::no_connection unreached_{};
   std::function<void(std::string const&)> failed_{};
   std::string outlasted_;
   failure cause_ = failure::other;
   bool outlasts_expiry_ = false;
   bool has_tried_ = false; // Its options were valid, so it has dialled.
-  bool handshake_ = false;
   bool connected_ = false;
   bool over_tls_ = false;
   bool is_cookie_trusted_ = false;

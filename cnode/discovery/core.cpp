@@ -625,7 +625,8 @@ discovery::status core::machine::status() const {
     out.sources.push_back({.source = s->label(),
                            .nodes = nodes_.count_of(s->slot()),
                            .answered = s->has_answered,
-                           .trouble = s->trouble ? s->trouble : s->warning});
+                           .trouble = s->trouble ? s->trouble : s->warning,
+                           .lists_all_nodes = lists_all_nodes(s->what())});
   for (auto const& [name, n] : nodes_.all()) {
     if (!n.listed()) continue;
     node_status one{.node = name};

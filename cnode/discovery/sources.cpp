@@ -33,6 +33,19 @@ std::string base_at(std::string const& basename, std::string const& rest) {
 
 std::string_view name_of(addressing a) { return addressings.at(static_cast<std::size_t>(a)); }
 
+bool lists_all_nodes(source const& s) {
+  return std::holds_alternative<dns_name>(s) || std::holds_alternative<dns_service>(s) ||
+         std::holds_alternative<kubernetes>(s) || std::holds_alternative<kubernetes_dns>(s);
+}
+
+std::string_view tag_of(source const& s) {
+  static constexpr auto tags =
+      std::to_array<std::string_view>({"nodes", "epmd", "dns", "dns_srv", "kubernetes", "kubernetes_dns",
+                                       "multicast", "hosts_file", "file", "custom"});
+  static_assert(tags.size() == std::variant_size_v<source>);
+  return tags.at(s.index());
+}
+
 std::string describe(source const& s) {
   return std::visit(base::overload{
                         [](node_list const& e) { return "nodes " + some(e.nodes); },

@@ -89,6 +89,9 @@ bool lists_for_others(source const& s, std::string_view own_node);
 // Whether its complete answer has only those that are to be sent traffic: the DNS of Kubernetes leaves out a pod that is
 // not ready, and does not say so. Who is connected is not missing there.
 bool leaves_out_unready(source const& s);
+// A fixed list may hold only seeds, and a multicast group forgets the other side of a partition.
+bool lists_all_nodes(source const& s);
+std::string_view tag_of(source const& s); // Its kind, as the Erlang API spells it.
 std::string describe(source const& s); // short, for people: `dns app@nodes.example.org`
 std::vector<base::setting> settings_of(source& s);
 std::optional<base::wrong_option> find_wrong(source const& s, limits const& limit);

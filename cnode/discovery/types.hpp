@@ -406,6 +406,7 @@ struct source_status {
   std::size_t nodes = 0;
   bool answered = false;                       // at least once, since it is configured
   std::optional<discovery::failure> trouble{}; // of the last answer, or a warning about it
+  bool lists_all_nodes = false;
 };
 struct link_status {
   bool up = false;

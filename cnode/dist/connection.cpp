@@ -73,7 +73,9 @@ std::optional<connection::event> connection::next_handshake(base::time_point now
                             return std::move(up);
                           },
                           [&](handshake::failed& f) -> std::optional<event> {
-                            return close(std::string(describe(f.why)), std::move(f.detail), name_of(f.why));
+                            bool const needs_tls = f.why == handshake_error::needs_tls;
+                            return close(std::string(describe(f.why)), std::move(f.detail), name_of(f.why),
+                                         needs_tls ? failure_cause::needs_tls : failure_cause::other);
                           },
                           [&](auto& other) -> std::optional<event> { return std::move(other); },
                       },
@@ -112,9 +114,10 @@ void connection::answer_with_tick() {
   accepted_at_tick_ = out_.accepted();
 }
 
-connection::event connection::close(std::string reason, std::string detail, std::string_view word) {
+connection::event connection::close(std::string reason, std::string detail, std::string_view word,
+                                    failure_cause cause) {
   closed_ = true;
-  return closed{.reason = std::move(reason), .detail = std::move(detail), .word = word};
+  return closed{.reason = std::move(reason), .detail = std::move(detail), .word = word, .cause = cause};
 }
 
 void connection::flush_handshake() {

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "base/time.hpp"
+#include "dist/failure_cause.hpp"
 #include "dist/handshake.hpp"
 #include "dist/inbound.hpp"
 #include "dist/outbox.hpp"
@@ -45,6 +46,7 @@ public:
     std::string reason;
     std::string detail;
     std::string_view word{}; // where the reason is a sentence: the same in one word
+    failure_cause cause{};
   };
   using event = std::variant<handshake::named, handshake::lost_race, handshake::challenged,
                              handshake::authenticated, handshake::up, signal, closed>;
@@ -85,7 +87,8 @@ public:
 private:
   std::optional<event> next_handshake(base::time_point now);
   std::optional<event> next_frame();
-  event close(std::string reason, std::string detail = {}, std::string_view word = {});
+  event close(std::string reason, std::string detail = {}, std::string_view word = {},
+              failure_cause cause = {});
   void flush_handshake();
   void answer_with_tick();
   base::duration tick_period(base::time_point now) const;

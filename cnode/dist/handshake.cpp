@@ -34,6 +34,7 @@ std::string_view describe(handshake_error e) {
   case handshake_error::reflected:
     return "it handed back a challenge of this node or its VM: it does not know the cookie";
   case handshake_error::name_in_use: return "another node with this node's name is connected to it";
+  case handshake_error::needs_tls: return "it speaks TLS, and this node does not";
   }
   return "the handshake failed";
 }
@@ -41,6 +42,7 @@ std::string_view describe(handshake_error e) {
 std::string_view name_of(handshake_error e) {
   switch (e) {
   case handshake_error::timeout: return "timeout";
+  case handshake_error::needs_tls:
   case handshake_error::malformed: return "malformed";
   case handshake_error::bad_name: return "bad_name";
   case handshake_error::wrong_name: return "wrong_name";
@@ -79,7 +81,7 @@ std::optional<handshake::outcome> handshake::read(base::bytes_view input, std::s
       head == 4 ? base::load_be<std::uint32_t>(input.data()) : base::load_be<std::uint16_t>(input.data());
   bool const is_tls =
       (size == tls_greeting && phase_ == phase::name) || (size == tls_alert && phase_ == phase::status);
-  if (head == 2 && is_tls) return fail(handshake_error::malformed, "it speaks TLS, and this node does not");
+  if (head == 2 && is_tls) return fail(handshake_error::needs_tls, {});
   if (size == 0 || size > message_bytes_max)
     return fail(handshake_error::malformed, fmt::format("a message of {} bytes", size));
   if (input.size() < head + size) return std::nullopt;

@@ -54,6 +54,7 @@ enum class handshake_error : std::uint8_t {
   declined,      // after alive the initiator kept its old connection
   reflected,     // the challenge that it gave us is one of our own
   name_in_use,   // another node of our name is connected to it, and stays
+  needs_tls,     // its first bytes are those of TLS
 };
 std::string_view describe(handshake_error e); // a sentence
 std::string_view name_of(handshake_error e);  // one word

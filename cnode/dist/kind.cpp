@@ -75,12 +75,12 @@ std::optional<std::string> find_difference(kind const& ours, std::optional<kind>
   return std::nullopt;
 }
 
-bool says_other_cluster_id(std::string_view difference) {
-  return difference.starts_with("its cluster_id is ") && !difference.ends_with("; this node has none");
-}
-
-bool says_no_cluster_id(std::string_view difference) {
-  return difference.starts_with("it publishes no cluster_id:");
+failure_cause cause_of_difference(kind const& ours, std::optional<kind> const& theirs) {
+  auto const own_id = cluster_id_of(ours);
+  if (own_id.empty()) return failure_cause::other;
+  if (!theirs) return failure_cause::no_cluster_id;
+  auto const their_id = cluster_id_of(*theirs);
+  return their_id.empty() || their_id == own_id ? failure_cause::other : failure_cause::other_cluster_id;
 }
 
 std::string companion_beside(std::string_view node) {

@@ -6,6 +6,8 @@
 // the companion of the VM x@h says it for both, by its name x_remora@h.
 #pragma once
 
+#include "dist/failure_cause.hpp"
+
 #include <map>
 #include <optional>
 #include <string>
@@ -29,9 +31,8 @@ std::string cluster_id_of(kind const& k);              // It is empty if there i
 
 // Why the two are not to meet, for people; nullopt: they are of one kind. `theirs`: none is said.
 std::optional<std::string> find_difference(kind const& ours, std::optional<kind> const& theirs);
-// What such a sentence says of the other node's cluster_id, when this node has one.
-bool says_other_cluster_id(std::string_view difference);
-bool says_no_cluster_id(std::string_view difference);
+// Whether they differ in the cluster_id, if this node has one.
+failure_cause cause_of_difference(kind const& ours, std::optional<kind> const& theirs);
 
 // The name at epmd, without host, of the companion that says it for a VM; empty: the node is a companion itself.
 std::string companion_beside(std::string_view node);

@@ -16,13 +16,6 @@
 
 namespace remora::dist {
 
-// How the description of a TLS alert from the peer starts.
-inline constexpr std::string_view refused_by_peer = "it refused this node's TLS";
-// How the description of a chain that this node refuses starts.
-inline constexpr std::string_view refused_by_us = "its certificate was refused";
-// Part of the description of a port that closes the connection before its first byte.
-inline constexpr std::string_view closed_unanswered_text = "accepts the connection and closes it unanswered";
-
 // None: nothing was to be proved. On plain TCP the cookie is all there is.
 using proved_names = std::optional<std::vector<std::string>>;
 

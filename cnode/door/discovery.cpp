@@ -22,6 +22,7 @@
 // Options: a map, all keys optional, over those of the program's command line, whose sources are kept beside the
 // given ones. Its keys are the settings of discovery/settings.cpp, times in ms, and sources => [Source],
 // allow => [Pattern], default_basename => Text (for sources without one; else this node's). A wrong one is {error, {option, Key, Text}}. Nothing of a secret is in a Text.
+// The Key of a wrong source is its kind.
 //
 // Source, with texts as binaries, strings or atoms; a path or a secret is {given, Handle} (door/given.hpp), and a
 // secret may also be {secret_file, {given, Handle}}. Any kind of discovery/sources.cpp may be written {Kind, Map}:

@@ -67,10 +67,11 @@ std::string tag_of(etf::view v) {
   return tag ? fmt::format("{{{}, ..}}", *tag) : "a term that is neither an atom nor a tagged tuple";
 }
 
-problem read_source(etf::view v, std::string const& basename, given const& all,
-                    std::vector<discovery::source>& into) {
+std::optional<wrong_option> read_source(etf::view v, std::string const& basename, given const& all,
+                                        std::vector<discovery::source>& into) {
   auto const unknown = [&] {
-    return fmt::format("{} is not a valid source; there are: {}", tag_of(v), source_forms);
+    return wrong_option{"sources",
+                        fmt::format("{} is not a valid source; there are: {}", tag_of(v), source_forms)};
   };
   if (v.is_atom("local_epmd")) return into.emplace_back(discovery::epmd_hosts{{""}}), std::nullopt;
   if (v.is_atom("custom")) return into.emplace_back(discovery::custom{}), std::nullopt;
@@ -83,7 +84,8 @@ problem read_source(etf::view v, std::string const& basename, given const& all,
   constexpr std::size_t positional_max = 2;
   bool const is_map = *arity == 2 && v.element(1)->what() == etf::kind::map;
   if (!is_map && (*arity != settings.size() + 1 || settings.size() > positional_max)) return unknown();
-  if (auto const wrong = read_fields(v, settings, all)) return fmt::format("{}: {}", *tag, *wrong);
+  if (auto const wrong = read_fields(v, settings, all))
+    return wrong_option{std::string(*tag), fmt::format("{}: {}", *tag, *wrong)};
   for (auto const& s : settings)
     if (auto* const* const text = std::get_if<std::string*>(&s.at); s.key == "basename" && (*text)->empty())
       **text = basename;
@@ -92,17 +94,17 @@ problem read_source(etf::view v, std::string const& basename, given const& all,
 }
 
 // Added to those that are there; one that the program has by itself counts once.
-problem read_sources(etf::view v, std::string const& basename, given const& all,
-                     std::vector<discovery::source>& into) {
+std::optional<wrong_option> read_sources(etf::view v, std::string const& basename, given const& all,
+                                         std::vector<discovery::source>& into) {
   auto list = v.list();
-  if (!list) return fmt::format("a list is expected, of: {}", source_forms);
+  if (!list) return wrong_option{"sources", fmt::format("a list is expected, of: {}", source_forms)};
   auto const own = into.size();
   while (auto const item = list->next()) {
     if (auto wrong = read_source(*item, basename, all, into)) return wrong;
     auto const end_of_own = into.begin() + static_cast<std::ptrdiff_t>(own);
     if (std::find(into.begin(), end_of_own, into.back()) != end_of_own) into.pop_back();
   }
-  if (list->tail().what() != etf::kind::nil) return "a proper list is expected";
+  if (list->tail().what() != etf::kind::nil) return wrong_option{"sources", "a proper list is expected"};
   return std::nullopt;
 }
 
@@ -120,7 +122,7 @@ read_settings(etf::view wanted, hosts::discovery_settings const& base, given con
   if (auto wrong = read_options(wanted, settings, all, {{"sources", keep}}))
     return {boost::system::in_place_error, std::move(*wrong)};
   if (auto wrong = sources ? read_sources(*sources, basename, all, out.core.sources) : std::nullopt)
-    return {boost::system::in_place_error, wrong_option{"sources", std::move(*wrong)}};
+    return {boost::system::in_place_error, std::move(*wrong)};
   return {boost::system::in_place_value, std::move(out)};
 }
 

@@ -10,7 +10,7 @@
 //       true | false | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
-//            refused | draining | successor | catching_up => Boolean, patience => Ms}
+//            refused | draining | successor | catching_up | lacks_leader => Boolean, patience => Ms}
 //   Troubles = Counts#{keys => [Counts#{key, shard, state, waiting_ms, busy_ms, last_exit, last_exit_ms}],
 //                      keep_failure => Text, pending_sends => #{count, age_ms}}, where only a durable kind has sends
 //   Counts = #{queue | Counter => Total, recent => #{Counter => InTheLastTenSeconds}}, where a missing number is 0
@@ -92,13 +92,13 @@ etf::term shard_answer_term(shard::answer const& a) {
   etf::builder b;
   b.tuple(4).atom("ok").unsigned_integer(a.version).integer(a.lease / std::chrono::milliseconds(1));
   if (!a.view) return b.atom("same").take();
-  put_grants(b.map(9).atom("run"), a.view->run);
+  put_grants(b.map(10).atom("run"), a.view->run);
   put_grants(b.atom("close"), a.view->close);
   b.atom("routes").list(a.view->routes.size());
   for (auto const& one : a.view->routes) put(b, etf::tup(one.shard, one.vm, one.token));
   put_text_or_none(b.nil().atom("problem"), a.view->problem);
   b.atom("draining").boolean(a.view->is_draining).atom("successor").boolean(a.view->has_successor);
-  b.atom("catching_up").boolean(a.view->is_catching_up);
+  b.atom("catching_up").boolean(a.view->is_catching_up).atom("lacks_leader").boolean(a.view->lacks_leader);
   b.atom("patience").integer(a.patience / std::chrono::milliseconds(1));
   return b.atom("refused").boolean(a.view->is_refused).take();
 }

@@ -1,6 +1,7 @@
 #include "face/comparison.hpp"
 
 #include "face/reading.hpp"
+#include "face/reasons.hpp"
 #include "face/sheet.hpp"
 #include "face/verdict.hpp"
 #include "hosts/peer_versions.hpp"
@@ -91,6 +92,23 @@ void compare_answers(std::vector<etf::view> const& views, std::vector<difference
   }
 }
 
+// It describes what a node does not see, by that node's settings.
+difference describe_missed(std::vector<etf::view> const& views, std::string const& node,
+                           std::vector<std::string> const& missed) {
+  auto const own = std::ranges::find_if(views, [&](etf::view v) { return text_of(v, "node") == node; });
+  auto const settings = own != views.end() ? part_of(*own, "settings") : etf::view();
+  auto text = fmt::format("{} does not see {}", node, name_a_few(missed));
+  if (is_true(settings, "only_dials")) return {"links", std::move(text), std::string(only_dials_todo)};
+  return {"links", std::move(text),
+          "discovery connects the nodes that it lists; run `remora status` on that node to see "
+          "why one is missing"};
+}
+
+// Without connect_all nothing connects all nodes, and each one reports the listed nodes that it lacks.
+bool needs_all_links(std::vector<etf::view> const& views) {
+  return views.empty() || text_in(part_of(part_of(views.front(), "settings"), "connect_all")) != "false";
+}
+
 } // namespace
 
 matrix who_sees_whom(etf::view views) {
@@ -132,10 +150,9 @@ std::vector<difference> compare(etf::view views) {
     std::vector<std::string> missed;
     for (std::size_t j = 0; j < m.names.size(); ++j)
       if (m.rows[i][j] == sight::misses) missed.push_back(m.names[j]);
-    if (!missed.empty())
-      out.push_back({"links", fmt::format("{} does not see {}", m.names[i], name_a_few(missed)),
-                     "discovery connects the nodes that it lists; run `remora status` on that node to see "
-                     "why one is missing"});
+    if (missed.empty()) continue;
+    auto& found = out.emplace_back(describe_missed(all, m.names[i], missed));
+    if (!needs_all_links(all)) found = {"links", found.text, "connect_all is false, so it need not", false};
   }
   compare_answers(all, out);
   auto const setting = [](std::string key) {

@@ -8,12 +8,10 @@ namespace remora::face {
 
 namespace {
 
-// A fixed list may hold only seeds, and a multicast group forgets the other side of a partition. A source
-// that fails keeps the nodes of its last complete answer.
+// A source that fails keeps the nodes of its last complete answer.
 bool lists_all_nodes(discovery::status const& discovery) {
   return !discovery.nodes.empty() && std::ranges::all_of(discovery.sources, [](auto const& s) {
-    return s.answered &&
-           (s.source.starts_with("kubernetes") || s.source.starts_with("dns") || s.source.starts_with("srv"));
+    return s.answered && s.lists_all_nodes;
   });
 }
 

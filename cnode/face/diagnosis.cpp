@@ -2,6 +2,7 @@
 
 #include "face/comparison.hpp"
 #include "face/reading.hpp"
+#include "face/reasons.hpp"
 #include "face/record.hpp"
 #include "face/screen.hpp"
 #include "face/verdict.hpp"
@@ -80,13 +81,16 @@ void examine_problems(etf::view report, etf::view views, std::vector<finding>& o
     out.push_back({"limits", health::well, "none is near its maximum"});
 }
 
-void examine_membership(etf::view m, std::vector<finding>& out) {
+void examine_membership(etf::view m, etf::view settings, std::vector<finding>& out) {
   if (auto const refused = number_of(m, "datagrams_refused"); refused > 0)
     out.push_back({"membership key", health::ill,
                    fmt::format("{} datagrams were rejected, most likely because of a different key", refused),
-                   "give all nodes the same cookie, or the same --membership-key-file"});
+                   is_true(settings, "tls")
+                       ? "give all nodes the same --membership-key-file"
+                       : "give all nodes the same cookie, or the same --membership-key-file"});
   else
     out.push_back({"membership key", health::well, "no datagram was rejected"});
+  if (is_true(settings, "only_dials")) return; // It has no UDP port.
   auto const probes = number_of(m, "probes");
   auto const failed = number_of(m, "probes_failed");
   if (probes < probes_judged)
@@ -117,7 +121,7 @@ void examine_voters(etf::view election, std::vector<finding>& out) {
   if (hosts.empty()) return;
   out.push_back(
       {"voters", health::well,
-       fmt::format("the loss of {} {} would stop all entities and singletons, because it has {}; run "
+       fmt::format("the loss of {} {} would leave the cluster without a leader, because it has {}; run "
                    "three nodes on three hosts, or use postgres_lease or kubernetes_lease",
                    hosts.size() == 1 ? "the host" : "any of the hosts", name_a_few(hosts),
                    texts_of(election, "voters").size() == 1 ? "the only voter"
@@ -145,8 +149,11 @@ void examine_entities(etf::view kind, std::vector<finding>& out) {
                              hosts.empty() ? "there is no host" : name_a_few(hosts))});
 }
 
-// One that has expired is among the node's problems.
+// One that is verified and has expired is among the node's problems.
 void examine_certificate(etf::view tls, std::vector<finding>& out) {
+  if (is_true(tls, "unverified"))
+    return out.push_back(
+        {"certificate", health::well, fmt::format("{}; {}", describe_certificate(tls), unverified_note)});
   if (tls.empty() || is_true(tls, "expired")) return;
   bool const is_due = number_of(tls, "days_left") < days_left_min;
   out.push_back({"certificate", is_due ? health::ill : health::well, describe_certificate(tls),
@@ -174,7 +181,8 @@ std::vector<finding> examine(etf::view report, etf::view views) {
       out.push_back({"its name", health::ill, text_of(w, "text")});
     else if (event == "port_range") // It is no fault where all ports are open.
       out.push_back({"port range", health::well, text_of(w, "text")});
-  if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
+  if (auto const m = part_of(report, "membership"); !m.empty())
+    examine_membership(m, part_of(report, "settings"), out);
   examine_views(views, out);
   examine_voters(part_of(report, "election"), out);
   for (auto const kind : items_of(report, "entities")) examine_entities(kind, out);

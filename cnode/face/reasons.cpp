@@ -20,7 +20,7 @@ constexpr std::array reasons_known{
            "check what listens on port 4369 there"},
     reason{"not_registered", "it is not registered with epmd on its host",
            "start the node, or correct its name where it is listed"},
-    reason{"unreachable", "it is registered with epmd, but its port does not accept connections",
+    reason{"unreachable", "its port does not accept connections",
            "open its port in the firewall; inet_dist_listen_min and _max, or --port, fix the port number"},
     reason{"foreign_user", "its port belongs to another user of this machine",
            "allow that user with --discover-allow-user, or --allow-user for a command"},

@@ -237,7 +237,8 @@ etf::term settings_record(subject const& s) {
   if (auto const& election = s.hosts.election;
       election.started() && election.settings().core.cluster_size > 0)
     out.add("cluster_size", election.settings().core.cluster_size);
-  return out.add("tls", s.node.options().over_tls).take();
+  if (s.hosts.names) out.add("connect_all", s.hosts.names->options().connect_all);
+  return out.add("only_dials", s.node.options().only_dials).add("tls", s.node.options().over_tls).take();
 }
 
 } // namespace
@@ -285,6 +286,7 @@ etf::term report(subject const& s) {
                        .add("certificate_until", ours.until)
                        .add("days_left", ours.days_left)
                        .add("expired", ours.has_expired)
+                       .add("unverified", !ours.is_verified)
                        .take());
   }
   return out.add("warnings", warning_records(*s.events)).take();

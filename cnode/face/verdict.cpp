@@ -35,11 +35,9 @@ using node_names = std::vector<std::string>;
 
 std::string are(node_names const& names) { return name_a_few(names) + (names.size() == 1 ? " is" : " are"); }
 
-constexpr std::string_view no_leader = "there is no leader";
-
 std::string explain_no_leader(hosts::election const& e) {
   auto const why = e.why_no_leader();
-  return fmt::format("{}{}{}", no_leader, why.empty() ? "" : ": ", why);
+  return fmt::format("there is no leader{}{}", why.empty() ? "" : ": ", why);
 }
 
 bool has_ipv6_name(std::string const& node) {
@@ -183,6 +181,13 @@ private:
       add(problem_kind::minority, fmt::format("{} of {} nodes are alive: no quorum", alive, quorum_of));
   }
 
+  // Without connect_all, only visible companions that run discovery share their names (global/state.cpp).
+  bool needs_link_to(swim::member const& member) const {
+    return hosts_.names->options().connect_all ||
+           (member.kind == swim::kind::remora && !subject_.node.options().hidden && hosts_.application.vm() &&
+            hosts_.discoverer.configured());
+  }
+
   // Only `global` needs a connection to every member. A companion cannot dial while its VM hangs, which check_vm() reports.
   void check_links() {
     if (!hosts_.names || hosts_.application.hangs()) return;
@@ -192,21 +197,30 @@ private:
       missing[std::string(link.from.text())].emplace(link.to.text());
     for (auto const& node : hosts_.gateway.missing()) missing[own_name].insert(node);
     std::size_t visitors = 0;
+    bool const only_dials = subject_.node.options().only_dials;
+    // A hidden node takes no part in `global`, so only a VM that its own does not see can have other holders.
+    bool splits_names = !subject_.node.options().hidden;
     for (auto const& one : members_) {
       if (one.status != swim::status::alive || one.for_so_long < time_to_settle || reaches(one.node))
         continue;
+      if (!needs_link_to(one)) continue;
       missing[own_name].insert(one.node);
+      if (one.kind == swim::kind::beam && hosts_.gateway.active()) splits_names = true;
       if (!counted_.counts(one)) ++visitors;
     }
+    std::string todo = "if this lasts, check the firewall between the two";
+    if (vm_lacks_ipv6(subject_))
+      todo = ipv6_todo;
+    else if (only_dials)
+      todo = only_dials_todo;
+    else if (splits_names)
+      todo += "; a name can have two holders meanwhile";
     for (auto const& [from, to] : missing) {
-      // A node that misses most of the living is itself the fault.
+      // A node that misses most of the living is itself the fault, unless they may all only dial, as it does.
       bool const is_isolated =
-          from == own_name && to.size() > visitors + hosts_.gateway.cluster_nodes().size() + 1;
+          !only_dials && from == own_name && to.size() > visitors + hosts_.gateway.cluster_nodes().size() + 1;
       add(is_isolated ? problem_kind::minority : problem_kind::link,
-          fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})),
-          vm_lacks_ipv6(subject_)
-              ? ipv6_todo
-              : "if this lasts, check the firewall between the two; a name can have two holders meanwhile");
+          fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})), todo);
     }
   }
 
@@ -217,12 +231,19 @@ private:
             "nodes that only this source lists are not found meanwhile");
   }
 
+  // No epmd knows a VM that does not listen, and it dials only the nodes that it needs.
+  bool has_dialled_vm(discovery::node_status const& node, discovery::link_status const& link) const {
+    return (link.reason == "not_registered" || link.reason == "no_epmd") &&
+           ((node.app && node.app->up) || hosts_.gateway.vm_sees(node.node));
+  }
+
   void check_listed_nodes() {
     if (hosts_.application.hangs()) return;
     std::map<std::string_view, node_names> by_reason;
     for (auto const& one : discovery_.nodes) {
       auto const& link = one.companion ? one.companion : one.app;
       if (!link || link->up || counted_.has_just_stopped(one)) continue;
+      if (has_dialled_vm(one, *link)) continue;
       if (one.is_newcomer && link->reason.empty()) continue; // Its first dial has no outcome yet.
       bool const has_room = find_reason(link->reason) != nullptr || by_reason.size() < reasons_named_max ||
                             by_reason.contains(link->reason);
@@ -345,7 +366,7 @@ private:
   // All nodes may share it, and their open connections still work.
   void check_certificate() {
     if (!subject_.program.own_certificate) return;
-    if (auto const first = subject_.program.own_certificate(); first.has_expired)
+    if (auto const first = subject_.program.own_certificate(); first.has_expired && first.is_verified)
       add(problem_kind::certificate,
           fmt::format("its {} expired at {} (in {})", first.name, first.until, first.source),
           find_reason("certificate_ends")->todo);
@@ -391,8 +412,7 @@ std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::k
   for (auto const& kind : kinds) {
     // The shards do not know why there is no leader, so their own text refers to this list.
     if (is_unavailable(kind))
-      by_cause[kind.problem.starts_with(no_leader) ? explain_no_leader(s.hosts.election) : kind.problem]
-          .push_back(kind.kind);
+      by_cause[kind.lacks_leader ? explain_no_leader(s.hosts.election) : kind.problem].push_back(kind.kind);
     if (kind.cannot_start) given_up.push_back(kind.kind);
     for (auto& one : judge_entities(kind.kind, s.hosts.shards.troubles(kind.kind)))
       out.push_back(std::move(one));

@@ -21,6 +21,14 @@ using discovery::side;
 
 namespace {
 constexpr std::string_view dialler_name = "remora_dialler"; // Probers send it {probing | found, NodeBinary}.
+
+// An application gets the kind of a wrong source as the key, whereas the command line has one option for all.
+discovery::wrong_option keyed_by_source(discovery::wrong_option found, discovery::options const& o) {
+  auto const is_it = [&](auto const& source) { return discovery::find_wrong(source, o.limit) == found; };
+  if (auto const at = std::ranges::find_if(o.sources, is_it); at != o.sources.end())
+    found.key = discovery::tag_of(*at);
+  return found;
+}
 } // namespace
 
 // One core and what belongs to it.
@@ -515,7 +523,7 @@ base::result<etf::reference, discoverer::wrong> discoverer::configure(etf::pid c
                                                                       discovery_settings s, words say) {
   auto& a = *all_;
   auto checked = s;
-  if (auto found = a.check(checked)) return std::move(*found);
+  if (auto found = a.check(checked)) return keyed_by_source(std::move(*found), checked.core);
   a.begin_process();
   if (a.front && a.front->pid != who) {
     a.self().demonitor(a.front->ref);
@@ -555,7 +563,7 @@ bool discoverer::shutdown(done told) { return all_->request<discovery::shutdown>
 base::result<std::function<void()>, discoverer::wrong> discoverer::run_once(discovery_settings s, done told) {
   using result = base::result<std::function<void()>, wrong>;
   s.core.poll_interval = {};
-  if (auto found = all_->check(s)) return std::move(*found);
+  if (auto found = all_->check(s)) return keyed_by_source(std::move(*found), s.core);
   if (all_->once.size() >= once_max) {
     discovery::result busy;
     busy.was = discovery::result::what::busy;

@@ -29,8 +29,8 @@ raft::inquiry_answer read_failed_dial(raft::inquiry const& what, node::no_connec
   // Clusters with different ids may share a source, and so may VMs that have no companion. Any other difference may be
   // that of two deploys.
   bool const has_no_companion =
-      what.about == raft::inquiry::topic::companion && dist::says_no_cluster_id(why.text);
-  if (why.word == "other_cluster" && (dist::says_other_cluster_id(why.text) || has_no_companion))
+      what.about == raft::inquiry::topic::companion && why.cause == dist::failure_cause::no_cluster_id;
+  if (why.cause == dist::failure_cause::other_cluster_id || has_no_companion)
     return {.id = what.id, .outcome = inquiry_outcome::in_no_cluster};
   raft::inquiry_answer out{.id = what.id,
                            .text = why.text.empty() ? why.word : why.text,
@@ -159,7 +159,7 @@ void warn_of_partial_sources(node::core& node, discoverer const& d, std::set<std
         .level = "warning",
         .text =
             fmt::format("the discovery source `{}` can omit running nodes, so with cluster_size a partition "
-                        "or a deploy can run a singleton twice; use another source, named voters or a "
+                        "or a deploy can elect two leaders; use another source, named voters or a "
                         "Kubernetes Lease (see election.md in the manual)",
                         source),
         .event = "election"});

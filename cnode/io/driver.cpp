@@ -28,6 +28,9 @@ constexpr auto overdue_time = std::chrono::milliseconds(100);
 constexpr auto write_retry_period = std::chrono::milliseconds(250);
 constexpr auto output_check_period = std::chrono::seconds(1);
 constexpr auto output_check_slack = std::chrono::seconds(2); // The check usually shares another wake-up.
+// A process that exits loses its connections before its listener, whose backlog can still take a redial.
+constexpr auto exit_time = std::chrono::seconds(5);
+constexpr std::size_t losses_max = 1024;
 constexpr int read_soon_rounds = 16;                         // then the other connections have their turn
 // A peer that streams small messages and asks for nothing back wakes us for each of them, which costs more
 // than the message. So after this many small reads, soon after each other, that made us write nothing,
@@ -59,7 +62,8 @@ struct driver::session : std::enable_shared_from_this<session> {
   asio::steady_timer wake_reader; // sleeps while the core does not want to read
   asio::steady_timer last_words;  // running once it is hung up, or broken and not read
   asio::steady_timer write_retry;
-  std::string if_unanswered; // What a close means, from a plain dial until the peer's first byte.
+  std::optional<node::no_connection>
+      if_unanswered; // What a close means, from a plain dial until the peer's first byte.
   std::weak_ptr<guest_writer> guest;
   bool is_lent = false;
   bool will_retry_write = false;
@@ -215,19 +219,20 @@ asio::awaitable<void> driver::dial(node::connection_id id, std::string node, std
 }
 
 asio::awaitable<void> driver::reach(node::connection_id id, std::string node, std::uint16_t given_port) {
-  auto const fail = [&](std::string why, std::string_view word) {
-    core_.dial_failed(id, std::move(why), now(), word);
+  auto const fail = [&](std::string why, std::string_view word, dist::failure_cause cause = {}) {
+    core_.dial_failed(id, std::move(why), now(), word, cause);
     settle();
   };
   auto found = co_await find(node, given_port);
-  if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
+  if (!found.error.empty()) co_return fail(std::move(found.error), found.word, found.cause);
   if (options_.dials_owner_socket) co_return reach_by_owner_socket(id, node, found.port);
   // A host whose epmd has answered is not silent.
   auto connecting = options_.peer_port ? connect_for(node, found.addresses, found.port, options_.source)
                                        : connect_any(found.addresses, found.port, options_.source);
   auto c = co_await std::move(connecting);
   if (!c.socket.is_open())
-    co_return fail((given_port != 0 ? "it does not accept: " : "it is registered but does not accept: ") +
+    co_return fail((given_port != 0 || options_.peer_port ? "it does not accept: "
+                                                          : "it is registered but does not accept: ") +
                        c.error,
                    "unreachable");
   bool const is_local = is_here(c.socket);
@@ -248,14 +253,16 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node, st
     auto securing = secure(std::move(c.socket), node);
     made = co_await std::move(securing);
   }
-  if (made.is_closed_unanswered)
-    co_return fail(describe_unanswered(node, found.port), node::closed_unanswered);
-  if (!made.stream) co_return fail(std::move(made.error), "tls");
+  if (made.is_closed_unanswered) {
+    auto const why = explain_unanswered(node, found.port);
+    co_return fail(why.text, why.word);
+  }
+  if (!made.stream) co_return fail(std::move(made.error), "tls", made.cause);
   core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), to, std::move(made.chain), std::move(pass),
                 std::move(made.check_name));
   if (core_.connection(id) != nullptr) {
     auto const s = open(id, std::move(*made.stream));
-    if (options_.tls == nullptr) s->if_unanswered = describe_unanswered(node, found.port);
+    if (options_.tls == nullptr) s->if_unanswered = explain_unanswered(node, found.port);
   }
   settle();
 }
@@ -267,24 +274,36 @@ void driver::reach_by_owner_socket(node::connection_id id, std::string const& no
                   {});
     if (core_.connection(id) != nullptr) open(id, io::stream(std::move(socket)));
   } else {
-    core_.dial_failed(id, std::string(lacks_owner_socket), now());
+    core_.dial_failed(id, std::string(lacks_owner_socket), now(), "unreachable",
+                      dist::failure_cause::no_owner_socket);
   }
   settle();
 }
 
-std::string driver::describe_unanswered(std::string const& node, std::uint16_t port) const {
-  return fmt::format("port {} of {} {}; a proxy or service mesh may not pass that port, or {}", port, node,
-                     dist::closed_unanswered_text,
-                     options_.tls != nullptr ? "its distribution may be plain"
-                                             : "it speaks TLS and this node does not");
+void driver::note_loss(std::string const& node) {
+  if (losses_.size() >= losses_max) losses_.pop_front();
+  losses_.push_back({node, now()});
+}
+
+node::no_connection driver::explain_unanswered(std::string const& node, std::uint16_t port) const {
+  auto const since = now() - exit_time;
+  if (std::ranges::any_of(losses_, [&](loss const& one) { return one.at > since && one.node == node; }))
+    return {"connection_closed", "it was connected a moment ago, and is most likely exiting"};
+  return {
+      std::string(node::closed_unanswered),
+      fmt::format("port {} of {} accepts the connection and closes it unanswered; a proxy or service mesh "
+                  "may not pass that port, or {}",
+                  port, node,
+                  options_.tls != nullptr ? "its distribution may be plain"
+                                          : "it speaks TLS and this node does not")};
 }
 
 // In TLS 1.3 only the client can be refused after its part of the handshake, so an alert here is about that role.
 void driver::report_closed(session const& s, error_code const& ec) {
-  if (!s.if_unanswered.empty() && is_closed_by_peer(ec))
-    return core_.closed(s.id, s.if_unanswered, now(), node::closed_unanswered);
-  core_.closed(
-      s.id, options_.tls != nullptr ? options_.tls->explain_alert(describe(ec), false) : describe(ec), now());
+  if (s.if_unanswered && is_closed_by_peer(ec))
+    return core_.closed(s.id, s.if_unanswered->text, now(), s.if_unanswered->word);
+  auto why = options_.tls != nullptr ? options_.tls->explain(ec, false) : tls::failure{describe(ec)};
+  core_.closed(s.id, std::move(why.text), now(), {}, why.cause);
 }
 
 // Where it listens, if it is one to be met.
@@ -317,6 +336,7 @@ asio::awaitable<lookup_result> driver::find(std::string node, std::uint16_t give
   auto const theirs = co_await kind_of(node, found, options_.epmd_port);
   found.error = dist::find_difference(options_.kind, theirs).value_or("");
   found.word = "other_cluster";
+  found.cause = dist::cause_of_difference(options_.kind, theirs);
   co_return found;
 }
 
@@ -359,7 +379,7 @@ asio::awaitable<void> driver::read_loop(session_ptr s) {
       report_closed(*s, ec);
       finish(*s);
     } else {
-      s->if_unanswered.clear();
+      s->if_unanswered.reset();
       core_.received(s->id, count, now());
     }
     settle();
@@ -442,6 +462,8 @@ void driver::carry_out(node::effect& e) {
     auto const found = sessions_.find(r->connection);
     if (found != sessions_.end()) found->second->wake_reader.cancel();
   } else {
+    if (auto const* const down = std::get_if<node::peer_down>(&e); down != nullptr && !down->command)
+      note_loss(down->node);
     told_(e);
   }
 }

@@ -13,6 +13,7 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 
+#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -73,6 +74,11 @@ private:
     asio::steady_timer* limit;
   };
 
+  struct loss {
+    std::string node;
+    base::time_point at;
+  };
+
   asio::awaitable<void> accept_loop();
   asio::awaitable<void> greet(tcp::socket socket);
   bool evict_greeting();
@@ -85,7 +91,8 @@ private:
   asio::awaitable<void> write_when_ready(session_ptr s);
   asio::awaitable<void> await_end(session_ptr s, error_code end);
   asio::awaitable<tls::greeted> secure(tcp::socket socket, std::string node);
-  std::string describe_unanswered(std::string const& node, std::uint16_t port) const;
+  void note_loss(std::string const& node);
+  node::no_connection explain_unanswered(std::string const& node, std::uint16_t port) const;
   void report_closed(session const& s, error_code const& ec);
   session_ptr open(node::connection_id id, io::stream stream);
   bool read_soon(session& s);
@@ -112,6 +119,7 @@ private:
   boost::unordered_flat_map<node::connection_id, session_ptr> sessions_;
   boost::unordered_flat_map<node::connection_id, asio::steady_timer*> dials_; // until there is a session
   std::list<greeting> greetings_;                                             // the oldest first
+  std::deque<loss> losses_; // The latest peers that were lost, the oldest first.
   asio::steady_timer timer_;
   std::optional<base::time_point> armed_;
   std::optional<base::time_point> next_output_check_; // It is unset while the kernel has nothing to send.

@@ -26,6 +26,7 @@ struct lookup_result {
   std::string_view word;                    // the same in one word
   std::optional<dist::kind> kind;           // that it says itself
   bool is_remora = false;                   // It says so, with a kind or without one.
+  dist::failure_cause cause{};
 };
 // Asks the epmd of the node's host for its port.
 asio::awaitable<lookup_result> lookup(std::string node, std::uint16_t epmd_port, dns_options dns);

@@ -46,7 +46,7 @@ struct converter {
     return {level::warning,
             "handshake_failed",
             text,
-            {{"peer", e.node}, {"reason", e.reason}, {"detail", e.detail}}};
+            {{"peer", e.node}, {"reason", e.reason}, {"detail", e.detail}, {"cause", e.word}}};
   }
   event operator()(node::dial_failed_notice const& e) const {
     return {level::warning, "dial_failed", text, {{"peer", e.node}, {"reason", e.reason}}};

@@ -1,6 +1,5 @@
 #include "io/stream.hpp"
 
-#include "dist/proved_names.hpp"
 #include "io/tls_expiry.hpp"
 
 #include <boost/asio/post.hpp>
@@ -126,16 +125,35 @@ std::string name_expired(SSL const* ssl) {
   if (!first.has_passed()) return {};
   return fmt::format("; {} {}", first.is_root ? "this node's trusted" : "the peer's", first.describe());
 }
+
+int openssl_reason(error_code const& ec) {
+  return ERR_GET_REASON(static_cast<unsigned long>(static_cast<unsigned>(ec.value())));
+}
 } // namespace
+
+bool is_alert(error_code const& ec) {
+  return ec.category() == asio::error::get_ssl_category() && openssl_reason(ec) >= SSL_AD_REASON_OFFSET;
+}
+
+long verdict_on_peer(SSL const* ssl) {
+  return SSL_get_verify_mode(ssl) == SSL_VERIFY_NONE ? X509_V_OK : SSL_get_verify_result(ssl);
+}
+
+dist::failure_cause cause_of(error_code const& ec, long verdict) {
+  using enum dist::failure_cause;
+  if (verdict == X509_V_ERR_CERT_HAS_EXPIRED || verdict == X509_V_ERR_CRL_HAS_EXPIRED) return tls_expired;
+  if (verdict != X509_V_OK) return tls_refused;
+  if (!is_alert(ec)) return ec.category() == asio::error::get_ssl_category() ? tls_failed : other;
+  return openssl_reason(ec) == SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED ? tls_expired : tls_refused;
+}
 
 bool is_closed_by_peer(error_code const& ec) {
   return ec == asio::error::eof || ec == asio::error::connection_reset || ec == asio::error::broken_pipe;
 }
 
 std::string why_refused(SSL* ssl, error_code const& ec) {
-  long const verdict = SSL_get_verify_result(ssl);
-  if (verdict != X509_V_OK && SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE)
-    return fmt::format("{}: {}{}", dist::refused_by_us, X509_verify_cert_error_string(verdict),
+  if (long const verdict = verdict_on_peer(ssl); verdict != X509_V_OK)
+    return fmt::format("its certificate was refused: {}{}", X509_verify_cert_error_string(verdict),
                        verdict == X509_V_ERR_CERT_HAS_EXPIRED ? name_expired(ssl)
                                                               : std::string(advice_for(verdict)));
   if (ec == asio::error::eof) return "it closed the connection during the TLS handshake";
@@ -146,10 +164,8 @@ std::string describe(error_code const& ec) {
   if (ec == asio::error::eof) return "the peer closed the connection";
   if (ec.category() != asio::error::get_ssl_category()) return ec.message();
   auto const code = static_cast<unsigned long>(static_cast<unsigned>(ec.value()));
-  int const reason = ERR_GET_REASON(code);
   char const* const words = ERR_reason_error_string(code);
-  bool const is_alert = reason >= SSL_AD_REASON_OFFSET;
-  switch (reason) {
+  switch (openssl_reason(ec)) {
   case SSL_R_WRONG_VERSION_NUMBER:
   case SSL_R_HTTP_REQUEST: return "it does not speak TLS, and this node does";
   case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
@@ -163,7 +179,7 @@ std::string describe(error_code const& ec) {
     return "it speaks no version of TLS that this node speaks; remora needs 1.2 or 1.3, as far as versions "
            "allows them";
   default:
-    return fmt::format("{}: {}", is_alert ? dist::refused_by_peer : "TLS failed",
+    return fmt::format("{}: {}", is_alert(ec) ? "it refused this node's TLS" : "TLS failed",
                        words != nullptr ? words : "no reason is given");
   }
 }

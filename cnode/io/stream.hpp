@@ -5,6 +5,7 @@
 // used as a plain one is. The plain way is the socket's own, after one look at a pointer.
 #pragma once
 
+#include "dist/failure_cause.hpp"
 #include "io/asio.hpp"
 
 #include <openssl/ssl.h>
@@ -93,5 +94,9 @@ asio::awaitable<error_code> shake_hands(tcp::socket& socket, SSL* ssl);
 std::string why_refused(SSL* ssl, error_code const& ec);
 // What the other side says in TLS is told as its word.
 std::string describe(error_code const& ec);
+bool is_alert(error_code const& ec);  // Whether the peer has refused this node's TLS.
+long verdict_on_peer(SSL const* ssl); // It is X509_V_OK on a side that does not verify.
+// The cause behind the two sentences above.
+dist::failure_cause cause_of(error_code const& ec, long verdict = X509_V_OK);
 
 } // namespace remora::io

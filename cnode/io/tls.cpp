@@ -106,31 +106,38 @@ otp::about::certificate tls::own_certificate() const {
           .name = first.certificate,
           .unix_time = first.at,
           .has_expired = first.has_passed(),
-          .source = first.source};
+          .source = first.source,
+          .is_verified = verifies_peers(options_)};
 }
 
 void tls::warn_of_end() {
   auto const first = now_used_.first;
   auto const due = dist::due_warning(first.seconds_left());
+  auto const* const once_expired =
+      verifies_peers(options_) ? "so no node can connect" : "so peers that verify it will refuse it";
   if (due && due != warned_)
-    told_(tls_event(
-        level::warning, "certificate_ends",
-        fmt::format("this node's {}, {}; replace it", first.describe(),
-                    *due == 0 ? "so no node can connect" : fmt::format("in less than {} days", *due))));
+    told_(tls_event(level::warning, "certificate_ends",
+                    fmt::format("this node's {}, {}; replace it", first.describe(),
+                                *due == 0 ? once_expired : fmt::format("in less than {} days", *due))));
   warned_ = due;
 }
 
-std::string tls::explain_alert(std::string why, bool is_server) const {
+tls::failure tls::explain(error_code const& ec, bool is_server, SSL* ssl) const {
+  using dist::failure_cause;
+  long const verdict = ssl != nullptr ? verdict_on_peer(ssl) : X509_V_OK;
+  failure out{ssl != nullptr ? why_refused(ssl, ec) : describe(ec), cause_of(ec, verdict)};
   auto const& own = is_server ? now_used_.of_server : now_used_.of_client;
   // A native peer accepts some chains that have expired for a VM, and may have another reason.
-  bool const is_cause = now_used_.first.has_passed() || why.find("expired") != std::string::npos;
-  if (why.starts_with(dist::refused_by_peer) && own.has_passed() && is_cause)
-    return fmt::format("{}; this node's {}", why, own.describe());
+  bool const is_cause = now_used_.first.has_passed() || out.cause == failure_cause::tls_expired;
+  if (verdict == X509_V_OK && is_alert(ec) && own.has_passed() && is_cause)
+    return {fmt::format("{}; this node's {}", out.text, own.describe()), failure_cause::tls_expired};
+  if (verdict != X509_V_ERR_CERT_HAS_EXPIRED) return out;
   // A peer with the same files, such as this node's VM, shows the certificate of the other role.
   auto const& shared = is_server ? now_used_.of_client : now_used_.of_server;
-  if (shared.has_passed() && why.ends_with(expiry{shared.at, shared.certificate}.describe()))
-    return fmt::format("{}; this node has it too, in {}", why, shared.source);
-  return why;
+  auto const refused = first_expiry(SSL_get0_verified_chain(ssl));
+  if (shared.has_passed() && refused.at == shared.at && refused.certificate == shared.certificate)
+    out.text += "; this node has it too, in " + shared.source;
+  return out;
 }
 
 asio::awaitable<tls::greeted> tls::accept(tcp::socket socket) {
@@ -158,8 +165,10 @@ asio::awaitable<tls::greeted> tls::greet(tcp::socket socket, ssl_ptr ssl, std::s
   }
   verify_by(ssl.get(), options_);
   auto const failed = co_await shake_hands(socket, ssl.get());
-  out.error = failed ? explain_alert(why_refused(ssl.get(), failed), dialled.empty())
-                     : why_group_is_refused(ssl.get(), side);
+  auto refusal =
+      failed ? explain(failed, dialled.empty(), ssl.get()) : failure{why_group_is_refused(ssl.get(), side)};
+  out.error = std::move(refusal.text);
+  out.cause = refusal.cause;
   out.is_closed_unanswered = is_closed_by_peer(failed) && BIO_number_read(SSL_get_rbio(ssl.get())) == 0;
   auto* const certificate = SSL_get0_peer_certificate(ssl.get());
   if (out.error.empty() && certificate != nullptr && side.verifies) {

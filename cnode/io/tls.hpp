@@ -12,6 +12,7 @@
 // The cancellation of the awaiting coroutine ends a handshake and closes its socket.
 #pragma once
 
+#include "dist/failure_cause.hpp"
 #include "dist/proved_names.hpp"
 #include "dist/tls_options.hpp"
 #include "io/event.hpp"
@@ -48,14 +49,20 @@ public:
     dist::shown_chain chain{};
     dist::name_check check_name{};     // Of a node that was dialled as @HOST, whose name is not known yet.
     bool is_closed_unanswered = false; // The peer closed the connection before its first byte.
+    dist::failure_cause cause{};
   };
   asio::awaitable<greeted> accept(tcp::socket socket);
   asio::awaitable<greeted> dial(tcp::socket socket, std::string node);
 
   otp::about::certificate own_certificate() const; // The one that expires first.
+  struct failure {
+    std::string text;
+    dist::failure_cause cause{};
+  };
   // A peer's alert does not say which certificate it refuses, so this adds the one of ours that has expired.
   // If this node has refused a certificate that it has itself, this adds its file.
-  std::string explain_alert(std::string why, bool is_server) const;
+  // `ssl` is given for an error of the handshake.
+  failure explain(error_code const& ec, bool is_server, SSL* ssl = nullptr) const;
 
 private:
   friend base::result<expiry, std::string> own_expiry(dist::tls_options const& options, tls_peers peers);
@@ -89,6 +96,10 @@ private:
   std::shared_ptr<asio::steady_timer> pause_; // outlives this, as its last word may
 };
 
+// Whether peers with these options would refuse an expired certificate.
+inline bool verifies_peers(dist::tls_options const& options) {
+  return options.server.verifies || options.client.verifies;
+}
 // The hosts in the certificate that a node with these options shows when it dials. Empty if it cannot be read.
 std::vector<std::string> own_hosts(dist::tls_options const& options);
 // Of both sides of a node with these options. The error is a sentence.

@@ -87,7 +87,7 @@ public:
                dist::shown_chain chain = {}, std::string pass = {}, dist::name_check check_name = {});
   // `why` is a sentence, `word` the same in one: what waits for the connection hears it (self::reach).
   void dial_failed(connection_id id, std::string why, base::time_point now,
-                   std::string_view word = "unreachable");
+                   std::string_view word = "unreachable", dist::failure_cause cause = {});
   std::span<std::uint8_t> input_room(connection_id id);
   void received(connection_id id, std::size_t count, base::time_point now);
   void read_buffered(connection_id id, base::time_point now); // after resume_reading
@@ -96,7 +96,8 @@ public:
   // request.
   bool more_expected(connection_id id) const;
   // `word` is for those that wait for a dial, if the driver knows the cause.
-  void closed(connection_id id, std::string why, base::time_point now, std::string_view word = {});
+  void closed(connection_id id, std::string why, base::time_point now, std::string_view word = {},
+              dist::failure_cause cause = {});
   dist::connection* connection(connection_id id); // nullptr when the node has given it up
   void written(connection_id id, std::size_t count, base::time_point now);
   void count_written(connection_id id, std::uint64_t signals, std::uint64_t bytes); // They had no outbox.
@@ -269,10 +270,11 @@ private:
   void on_up(connection_id id, dist::handshake::up const& up);
   void forget_queue(peer& p);
   void on_closed(connection_id id, std::string reason, std::string detail, bool socket_lives,
-                 std::string_view word = {});
+                 std::string_view word = {}, dist::failure_cause cause = {});
   void drop_connection(connection_id id, bool flush);
   void peer_lost(etf::atom name, std::string reason, std::string detail, std::string_view word = {});
-  void peer_failed(etf::atom name, std::string reason, std::string_view word = {}); // never came up
+  void peer_failed(etf::atom name, std::string reason, std::string_view word = {},
+                   dist::failure_cause cause = {});                                 // never came up
   void dial_over(etf::atom const& name, no_connection const& why);                  // the same, told already
   void tell_peer(effect e); // to the driver and the observers
   bool drop_stale(peer& p, etf::view control);

@@ -48,6 +48,7 @@ struct handshake_failed {
   bool incoming;
   std::string reason;
   std::string detail;
+  std::string word{}; // The reason in one word, if it has one.
 };
 struct dial_failed_notice {
   std::string node;

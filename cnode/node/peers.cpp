@@ -241,14 +241,15 @@ void core::dialled(connection_id id, std::uint32_t challenge, base::time_point n
   seek_verdict(*c);
 }
 
-void core::dial_failed(connection_id id, std::string why, base::time_point now, std::string_view word) {
+void core::dial_failed(connection_id id, std::string why, base::time_point now, std::string_view word,
+                       dist::failure_cause cause) {
   now_ = now;
   auto* const c = find_connection(id);
   if (c == nullptr) return;
   auto const name = c->peer;
   ++connections_changed_;
   connections_.erase(id);
-  peer_failed(name, std::move(why), word);
+  peer_failed(name, std::move(why), word, cause);
   run_ready();
 }
 
@@ -311,7 +312,7 @@ void core::handle(connection_id id, dist::connection::event& e) {
                  [&](dist::handshake::up const& up) { on_up(id, up); },
                  [&](dist::signal& s) { on_signal(*find_connection(id)->owner, s, id); },
                  [&](dist::connection::closed& c) {
-                   on_closed(id, std::move(c.reason), std::move(c.detail), true, c.word);
+                   on_closed(id, std::move(c.reason), std::move(c.detail), true, c.word, c.cause);
                  },
              },
              e);
@@ -607,7 +608,8 @@ bool core::more_expected(connection_id id) const {
   return found != connections_.end() && found->second->more_expected;
 }
 
-void core::closed(connection_id id, std::string why, base::time_point now, std::string_view word) {
+void core::closed(connection_id id, std::string why, base::time_point now, std::string_view word,
+                  dist::failure_cause cause) {
   now_ = now;
   auto* const c = find_connection(id);
   if (c == nullptr) return;
@@ -615,13 +617,13 @@ void core::closed(connection_id id, std::string why, base::time_point now, std::
     connections_.erase(id);
     return;
   }
-  on_closed(id, std::string(word.empty() ? "connection_closed" : word), std::move(why), false, word);
+  on_closed(id, std::string(word.empty() ? "connection_closed" : word), std::move(why), false, word, cause);
   run_ready();
 }
 
 // A failed handshake's last words (not_allowed) are still written if the socket lives.
 void core::on_closed(connection_id id, std::string reason, std::string detail, bool socket_lives,
-                     std::string_view word) {
+                     std::string_view word, dist::failure_cause cause) {
   auto& c = *find_connection(id);
   auto const name = c.peer;
   auto* const p = name.empty() ? nullptr : find_peer(name.text());
@@ -640,7 +642,7 @@ void core::on_closed(connection_id id, std::string reason, std::string detail, b
   if (!socket_lives && c.wire && c.wire->awaits_ack())
     detail += "; most likely its cookie is not that of this node";
   // In TLS 1.3 a peer refuses our certificate only after our part of that handshake is over.
-  if (word.empty() && options_.over_tls && detail.starts_with(dist::refused_by_peer)) word = "tls";
+  if (word.empty() && dist::is_tls_refusal(cause)) word = "tls";
   if (word.empty()) word = "handshake_closed"; // by the peer, without a word: most likely the cookies differ
   auto text = word == "tls" || word == closed_unanswered ? detail : std::string();
   // So ends an attempt that lost a race: closed before it has said its name, or where another one of that
@@ -650,10 +652,11 @@ void core::on_closed(connection_id id, std::string reason, std::string detail, b
     effects_.emplace_back(handshake_failed{.node = std::string(name.text()),
                                            .incoming = c.incoming,
                                            .reason = std::move(reason),
-                                           .detail = std::move(detail)});
+                                           .detail = std::move(detail),
+                                           .word = std::string(word)});
   bool const incoming = c.incoming;
   drop_connection(id, socket_lives);
-  if (owns) return dial_over(name, {.word = std::string(word), .text = std::move(text)});
+  if (owns) return dial_over(name, {.word = std::string(word), .text = std::move(text), .cause = cause});
   if (incoming && p != nullptr && p->where == peer::state::awaited && !somebody_says(name.text()))
     awaited_in_vain(*p);
 }
@@ -710,12 +713,12 @@ void core::peer_lost(etf::atom name, std::string reason, std::string detail, std
 }
 
 // It never came up. Those that would hear noconnection from a lost peer hear it now; what was queued is lost.
-void core::peer_failed(etf::atom name, std::string reason, std::string_view word) {
+void core::peer_failed(etf::atom name, std::string reason, std::string_view word, dist::failure_cause cause) {
   auto const* const p = find_peer(name.text());
   if (p == nullptr || p->where == peer::state::up) return;
   effects_.emplace_back(dial_failed_notice{.node = std::string(name.text()), .reason = reason});
   if (word.empty()) return dial_over(name, {.word = std::move(reason)});
-  dial_over(name, {.word = std::string(word), .text = std::move(reason)});
+  dial_over(name, {.word = std::string(word), .text = std::move(reason), .cause = cause});
 }
 
 void core::dial_over(etf::atom const& name, no_connection const& why) {

@@ -15,6 +15,7 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "dist/failure_cause.hpp"
 #include "etf/builder.hpp"
 #include "etf/destination.hpp"
 #include "etf/term.hpp"
@@ -42,6 +43,7 @@ struct no_connection { // why there is none
   std::string
       word; // what the dial or the handshake ended with: not_registered, unreachable, handshake_closed, timeout, ..
   std::string text{}; // a sentence, where one was said
+  dist::failure_cause cause{};
 };
 
 // The word for a dialled port that closed the connection before its first byte. Cookies are compared only later.

@@ -26,6 +26,7 @@ struct about {
     std::int64_t unix_time = 0;
     bool has_expired = false;
     std::string source{}; // "the certfile /etc/tls/node.pem"
+    bool is_verified = true; // Otherwise its expiry keeps out no peer that has this node's options.
   };
   std::function<certificate()> own_certificate{};
 };

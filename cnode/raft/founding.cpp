@@ -147,7 +147,7 @@ std::string core::machine::way_out() const {
   if (!started_ || !is_automatic()) return usual;
   if (auto const node = roll_.find_running(); !node.empty())
     return fmt::format(
-        "a node runs at {}, and may have the singletons; repair the connection to it, or stop it. "
+        "a node runs at {}, and may be the leader; repair the connection to it, or stop it. "
         "If it belongs to another application, give each its own cluster_id, or exclude it with allow",
         node);
   if (why_no_leader().empty()) { // The connection to a vanished host stays open for a minute.

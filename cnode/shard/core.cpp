@@ -209,7 +209,7 @@ void core::reconcile(std::string const& kind, kind_state& state, effects& out) {
   follow_rollout(kind, state, out);
   if (leader_.node == node_) plan(kind, state, out);
   if (!state.holder) return;
-  state.holder->reconcile(state.table, obstacle(), now_, out);
+  state.holder->reconcile(state.table, find_obstacle(), now_, out);
   if (state.table.is_on_trial(node_) && !state.holder->starts().is_on_trial) state.has_changed = true;
 }
 
@@ -232,11 +232,12 @@ void core::plan(std::string const& kind, kind_state& state, effects& out) {
   }
 }
 
-std::string core::obstacle() const {
+obstacle core::find_obstacle() const {
   if (!has_election_)
-    return "no election is configured; give remora an arbiter, such as election => #{cluster_size => 3} "
-           "(Gleam: remora.with_cluster_size(3))";
-  if (leader_.node.empty()) return fmt::format("there is no leader; see `remora doctor {}`", node_);
+    return {"no election is configured; give remora an arbiter, such as election => #{cluster_size => 3} "
+            "(Gleam: remora.with_cluster_size(3))"};
+  if (leader_.node.empty())
+    return {.text = fmt::format("there is no leader; see `remora doctor {}`", node_), .lacks_leader = true};
   return {};
 }
 

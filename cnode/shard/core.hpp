@@ -63,7 +63,7 @@ private:
   void reconcile(std::string const& kind, kind_state& state, effects& out);
   void plan(std::string const& kind, kind_state& state, effects& out);
   static void end_holder(kind_state& state, effects& out);
-  std::string obstacle() const;
+  obstacle find_obstacle() const;
 
   std::string node_;
   base::random random_;

@@ -123,7 +123,7 @@ void holder::peer_came(std::string const& node, base::time_point now, effects& o
   if (last_.entities != 0 || starts() != start_record{}) census_at_ = now + census_delay;
 }
 
-void holder::reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out) {
+void holder::reconcile(table const& rows, obstacle const& in_the_way, base::time_point now, effects& out) {
   bool const was_resting = fitness_.is_resting();
   fitness_.judge(rows.hosts_besides(last_.vm), last_.entities, now);
   if (fitness_.is_resting()) withdraw_host(out);
@@ -136,7 +136,7 @@ void holder::reconcile(table const& rows, std::string const& obstacle, base::tim
                true});
   advance_shards(rows, now, out);
   send_census(now, out);
-  auto next = make_view(rows, obstacle);
+  auto next = make_view(rows, in_the_way);
   if (next == view_) return;
   if (view_.problem.empty()) problem_since_ = now;
   view_ = std::move(next);
@@ -170,7 +170,7 @@ void holder::advance_shards(table const& rows, base::time_point now, effects& ou
              out);
 }
 
-view holder::make_view(table const& rows, std::string const& obstacle) const {
+view holder::make_view(table const& rows, obstacle const& in_the_way) const {
   view out;
   for (auto const& [shard, s] : shards_) {
     if (s.phase == phase::running) out.run.push_back({shard, s.token});
@@ -189,8 +189,9 @@ view holder::make_view(table const& rows, std::string const& obstacle) const {
   }
   out.routes = rows.routes();
   // Without a leader the table keeps its owners, although their leases end.
-  out.problem = obstacle;
-  if (!obstacle.empty() || out.routes.size() == last_.count) return out;
+  out.problem = in_the_way.text;
+  out.lacks_leader = in_the_way.lacks_leader;
+  if (!out.problem.empty() || out.routes.size() == last_.count) return out;
   if (rows.hosts().empty())
     out.problem =
         "no node hosts them; a new leader first waits for name_lease, and a node that drains hosts none";
@@ -225,6 +226,7 @@ void holder::complete(kind_status& status, base::time_point now) const {
   status.cannot_start = fitness_.is_resting();
   for (auto const& one : view_.close) status.closing.push_back(one.shard);
   status.problem = view_.problem;
+  status.lacks_leader = view_.lacks_leader;
   if (!view_.problem.empty()) status.problem_for = now - problem_since_;
 }
 

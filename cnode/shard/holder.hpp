@@ -42,8 +42,8 @@ public:
   void peer_came(std::string const& node, base::time_point now, effects& out);
   void repeat_catching_up(std::string const& node, effects& out) const;
 
-  // It follows all of the above, and each change of the table. `obstacle` says why no leader can assign shards.
-  void reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out);
+  // It follows all of the above, and each change of the table.
+  void reconcile(table const& rows, obstacle const& in_the_way, base::time_point now, effects& out);
   shard::answer answer(report const& r);
 
   std::optional<base::time_point> next_deadline() const;
@@ -76,7 +76,7 @@ private:
   void advance_shards(table const& rows, base::time_point now, effects& out);
   void send_census(base::time_point now, effects& out);
   void tell_catching_up(effects& out);
-  view make_view(table const& rows, std::string const& obstacle) const;
+  view make_view(table const& rows, obstacle const& in_the_way) const;
 
   report last_;
   bool is_campaigning_ = false; // It is about the host's name, as is the next.

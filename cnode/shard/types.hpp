@@ -47,12 +47,19 @@ struct route {
   friend bool operator==(route const&, route const&) = default;
 };
 
+// Why no leader can assign shards. The text is empty if one can.
+struct obstacle {
+  std::string text{};
+  bool lacks_leader = false; // Otherwise no election is configured.
+};
+
 // What a VM is to do for a kind. A shard that is in neither `run` nor `close` has no lease, and must stop.
 struct view {
   std::vector<grant> run{};
   std::vector<grant> close{};
   std::vector<route> routes{};
   std::string problem{}; // It says why shards lack an owner or a leader, or why this node is refused.
+  bool lacks_leader = false; // That is the problem.
   bool is_refused = false;
   // Rebalancing waits for busy entities, and a drain does not. Without a successor, queues cannot move.
   bool is_draining = false;
@@ -209,6 +216,7 @@ struct kind_status {
   std::uint64_t moves = 0;      // This node has seen so many shards go from one node to another.
   std::string problem{};        // It is that of the view, so only a node whose VM uses the kind has one.
   base::duration problem_for{}; // There has been a problem for so long.
+  bool lacks_leader = false;    // That is the problem.
   shard::losses losses{};
   bool cannot_start = false;     // This node has given up its shards for that reason.
   std::vector<number> closing{}; // This node is handing these off.

@@ -9,7 +9,7 @@
 
 cases() ->
     [opens_no_port, option_of_net_kernel_counts, other_machines_are_turned_away,
-     listens_when_told_to, joins_a_cluster].
+     listens_when_told_to, joins_a_cluster, listed_vm_dials_in].
 
 peers() -> [].
 
@@ -100,8 +100,21 @@ joins_a_cluster(Config) ->
     ok = rcall(First, remora_membership, event, ["deployed", <<>>]),
     Heard = fun() -> [Name || {_, _, {event, _, Name, _}} <- heard(Second, Events)] end,
     wait_until(fun() -> Heard() =:= [<<"deployed">>] end, ?WAIT),
+    Status = fun() -> command(Config, 2, "status", 2) end,
+    wait_until(fun() -> re:run(Status(), "do\\s+not\\s+listen") =/= nomatch end, ?WAIT),
+    ?assertEqual(nomatch, re:run(command(Config, 2, "doctor", 2), "holders|UDP")),
     ?assertEqual([], [Node || {nodedown, Node} <- heard(Hub, Losses)]),
     ?assertEqual([], public_sockets(Config, 2) ++ public_sockets(Config, 3)).
+
+%% It is hidden, so it dials no companion.
+listed_vm_dials_in(Config) ->
+    Hub = vm(Config, 1, #{}),
+    Guest = vm(Config, 2, #{otp_args => ["-dist_listen", "false", "-hidden"]}),
+    {ok, _} = shim_ct:start(Hub, #{discovery => #{sources => [{nodes, [maps:get(node, Guest)]}]}}),
+    IsMissed = fun() -> re:run(command(Config, 1, "status"), "listed and not") =/= nomatch end,
+    wait_until(IsMissed, ?WAIT),
+    pong = rcall(Guest, net_adm, ping, [maps:get(node, Hub)]),
+    wait_until(fun() -> not IsMissed() end, ?WAIT).
 
 hold() ->
     [Pid] = shimnode:spawn_idle(1),
@@ -140,8 +153,10 @@ public_sockets(Config, I) ->
     [Line || Line <- string:lexemes(Sockets, "\n"), re:run(Line, "127.0.0.1:|epmd") =:= nomatch].
 
 %% Runs a command on that host, for the companion of the first.
-command(Config, I, Command) ->
-    Companion = atom_to_list(host_cluster:name(1)),
+command(Config, I, Command) -> command(Config, I, Command, 1).
+
+command(Config, I, Command, Of) ->
+    Companion = atom_to_list(host_cluster:name(Of)),
     Words = ["env" | environment(Config)] ++ [program(), Command, Companion],
     discovery_parts:command_on(hosts(Config), I, lists:join(" ", Words)).
 

@@ -153,7 +153,7 @@ paths_are_given(Config) ->
     ok = rcall(Vm, file, write_file, [Nodes, "root:x:0:0\n"]),
     {ok, _} = shim_ct:start(Vm, #{election => #{state_dir => Dir, voters => []}, discovery => #{sources => []}}),
     Companion = rcall(Vm, remora_state, companion, []),
-    {error, {option, sources, Refused}} =
+    {error, {option, file, Refused}} =
         rcall(Vm, gen_server, call, [{remora, Companion}, {discovery, {once, #{sources => [{file, list_to_binary(Nodes)}]}}}]),
     ?assertMatch({match, _}, re:run(Refused, "not taken from a request")),
     %% By the shim it is found, and what stands in it is not told.

@@ -11,7 +11,8 @@ cases() ->
      large_messages, another_handshake_on_the_way, status_and_end, leaves_at_once, companion_of_a_vm, ciphers, connection_age,
      disconnects_hung_node, first_expiry_of_the_chain, expiry_of_each_role, refusal_names_the_expired,
      forecast_follows_otp, old_copy_needs_a_vm,
-     probes_outlast_expiry, hung_node_fails_despite_expiry, file_behind_a_link, port_closes_unanswered].
+     probes_outlast_expiry, hung_node_fails_despite_expiry, file_behind_a_link, port_closes_unanswered,
+     exiting_node_is_no_proxy, unverified_expiry_is_no_problem].
 
 -define(EXPIRED, "-startdate 20200101000000Z -enddate 20210101000000Z").
 
@@ -471,10 +472,7 @@ port_closes_unanswered(Config) ->
     {ok, Listener} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}, {active, false}]),
     {ok, Port} = inet:port(Listener),
     spawn_link(fun() -> close_each(Listener) end),
-    {ok, Epmd} = gen_tcp:connect("127.0.0.1", remora_ct:epmd_port(Config), [binary, {active, false}]),
-    Request = <<120, Port:16, 77, 0, 6:16, 6:16, 6:16, "meshed", 0:16>>,
-    ok = gen_tcp:send(Epmd, [<<(byte_size(Request)):16>>, Request]),
-    {ok, <<118, 0, _/binary>>} = gen_tcp:recv(Epmd, 0, 10_000),
+    Epmd = register_port(Config, meshed, Port),
     Node = 'meshed@127.0.0.1',
     Tls = proplists:get_value(tls, Config),
     Named = io_lib:format("port ~b of ~s accepts the connection and closes it unanswered", [Port, Node]),
@@ -500,6 +498,67 @@ port_closes_unanswered(Config) ->
                60_000),
     matches(shim_ct:error_text(Refusal), ["Port ", integer_to_list(Port)]),
     [ok = gen_tcp:close(Socket) || Socket <- [Epmd, Listener]].
+
+%% A port that has just passed a connection is taken for a proxy's only if it keeps closing them.
+exiting_node_is_no_proxy(Config) ->
+    Secure = remora_ct:opts(Config),
+    Watchers = [lose_node_behind_relay(Config, Opts) || Opts <- [Secure, maps:remove(tls, Secure)]],
+    [begin
+         says(Watcher, "a proxy or service mesh"),
+         Log = lists:join("\n", remora_ct:log_lines(Watcher)),
+         ?assertMatch({match, [<<"exiting">>]},
+                      re:run(Log, "exiting|a proxy", [{capture, first, binary}])),
+         0 = remora_ct:stop(Watcher)
+     end || Watcher <- Watchers].
+
+lose_node_behind_relay(Config, Opts) ->
+    Name = remora_ct:unique("exits"),
+    Node = remora_ct:start_remora(Opts#{name => Name, no_epmd => true,
+                                        port => remora_ct:free_port()}),
+    {ok, Listener} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}, binary]),
+    {ok, Port} = inet:port(Listener),
+    spawn_link(fun() -> relay_first(Listener, maps:get(port, Node)), close_each(Listener) end),
+    _ = register_port(Config, Name, Port),
+    Watcher = remora_ct:start_remora(Opts#{name => remora_ct:unique("watches"),
+                                           args => ["--discover", "nodes:" ++ name(Node)]}),
+    says(Watcher, "connected to " ++ name(Node)),
+    0 = remora_ct:stop(Node),
+    Watcher.
+
+relay_first(Listener, Port) ->
+    {ok, In} = gen_tcp:accept(Listener),
+    {ok, Out} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary]),
+    relay(#{In => Out, Out => In}).
+
+relay(Ends) ->
+    receive
+        {tcp, From, Bytes} -> _ = gen_tcp:send(maps:get(From, Ends), Bytes), relay(Ends);
+        {tcp_closed, From} -> gen_tcp:close(maps:get(From, Ends))
+    end.
+
+%% The name is registered for as long as the returned socket is open.
+register_port(Config, Name, Port) ->
+    {ok, Epmd} = gen_tcp:connect("127.0.0.1", remora_ct:epmd_port(Config),
+                                 [binary, {active, false}]),
+    Text = atom_to_binary(Name),
+    Request = <<120, Port:16, 77, 0, 6:16, 6:16, (byte_size(Text)):16, Text/binary, 0:16>>,
+    ok = gen_tcp:send(Epmd, [<<(byte_size(Request)):16>>, Request]),
+    {ok, <<118, 0, _/binary>>} = gen_tcp:recv(Epmd, 0, 10_000),
+    Epmd.
+
+unverified_expiry_is_no_problem(Config) ->
+    Old = authority:issue(proplists:get_value(authority, Config), "old", #{more => ?EXPIRED}),
+    Side = [{verify, verify_none} | maps:to_list(Old)],
+    File = filename:join(proplists:get_value(priv_dir, Config), "unverified.conf"),
+    ok = file:write_file(File, io_lib:format("~p.~n", [[{server, Side}, {client, Side}]])),
+    Flag = ["--dist-tls-optfile", File],
+    Opts = maps:remove(tls, remora_ct:opts(Config)),
+    Node = remora_ct:start_remora(Opts#{name => remora_ct:unique("unverified"), args => Flag}),
+    says(Node, "expired on 2021-01-01.* so peers that verify it will refuse it"),
+    ?assertMatch({0, _}, program(Config, ["probe", "--healthy", name(Node) | Flag])),
+    {_, Findings} = program(Config, ["doctor", name(Node) | Flag]),
+    matches(Findings, "fine TLS files .* fine certificate its certificate CN=old expired"),
+    0 = remora_ct:stop(Node).
 
 close_each(Listener) ->
     case gen_tcp:accept(Listener) of

@@ -193,10 +193,10 @@ TEST_CASE("over TLS each length has four bytes, from the first message on") {
 TEST_CASE("who greets in TLS is told so") {
   auto b = acceptor();
   auto const o = say(b, "\x16\x03\x01\x02");
-  CHECK(expect<handshake::failed>(o).detail == "it speaks TLS, and this node does not");
+  CHECK(expect<handshake::failed>(o).why == handshake_error::needs_tls);
   auto a = initiator();
   auto const alert = say(a, std::string("\x15\x03\x03\0\x02\x02\x46", 7));
-  CHECK(expect<handshake::failed>(alert).detail == "it speaks TLS, and this node does not");
+  CHECK(expect<handshake::failed>(alert).why == handshake_error::needs_tls);
 }
 
 TEST_CASE("the flags of the connection are those of both") {

@@ -28,11 +28,13 @@ TEST_CASE("kind: as it is written, and back") {
 
 TEST_CASE("kind: another cluster_id is told from another requirement") {
   kind const ours = {{"build", "2"}, {"cluster_id", "shop"}};
-  CHECK(says_other_cluster_id(why_not(ours, kind{{"build", "1"}, {"cluster_id", "blog"}})));
-  CHECK(!says_other_cluster_id(why_not(ours, kind{{"build", "1"}, {"cluster_id", "shop"}})));
-  CHECK(!says_other_cluster_id(why_not({{"build", "2"}}, ours)));
-  CHECK(says_no_cluster_id(why_not(ours, std::nullopt)));
-  CHECK(!says_no_cluster_id(why_not({{"build", "2"}}, std::nullopt)));
+  using enum failure_cause;
+  CHECK(cause_of_difference(ours, kind{{"build", "1"}, {"cluster_id", "blog"}}) == other_cluster_id);
+  CHECK(cause_of_difference(ours, kind{{"build", "1"}, {"cluster_id", "shop"}}) == other);
+  CHECK(cause_of_difference(ours, kind{{"build", "2"}}) == other);
+  CHECK(cause_of_difference({{"build", "2"}}, ours) == other);
+  CHECK(cause_of_difference(ours, std::nullopt) == no_cluster_id);
+  CHECK(cause_of_difference({{"build", "2"}}, std::nullopt) == other);
 }
 
 TEST_CASE("kind: what anybody may have written there is none") {

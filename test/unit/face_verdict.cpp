@@ -189,7 +189,7 @@ TEST_CASE("verdict: doctor names the host of the only voter, which is no fault")
   with_lease s("");
   auto const warns = [&] {
     return std::ranges::any_of(face::examine(face::report(s.subject), s.views()), [](auto const& f) {
-      return f.text.starts_with("the loss of the host h would stop");
+      return f.text.starts_with("the loss of the host h would leave the cluster without a leader");
     });
   };
   s.pass(20s);
@@ -384,6 +384,40 @@ TEST_CASE("verdict: ten thousand absent nodes are one problem, and status fits 8
   auto const text = face::show_report(face::report(s.subject)).finish(in_a_pipe);
   CHECK(widest_line(text) <= 80);
   CHECK(std::ranges::count(text, '\n') < 70);
+}
+
+TEST_CASE("verdict: an expired certificate is a problem only if it is verified") {
+  examined s;
+  for (bool const is_verified : {true, false}) {
+    s.subject.program.own_certificate = [=] {
+      return otp::about::certificate{.until = "2021", .has_expired = true, .is_verified = is_verified};
+    };
+    CHECK(s.problems().empty() == !is_verified);
+    CHECK(s.doctor_objects() == is_verified);
+  }
+}
+
+TEST_CASE("verdict: doctor's findings follow the node's settings") {
+  auto const objections = [](std::string const& settings) {
+    auto const report =
+        t("#{node=>'a@h',membership=>#{probes=>9,probes_failed=>9,datagrams_refused=>1},settings=>" +
+          settings + "}");
+    auto const views = t("[#{node=>'a@h',answered=>true,sees=>[],settings=>" + settings +
+                         "},"
+                         "#{node=>'b@h',answered=>true,sees=>[<<\"a@h\">>]}]");
+    std::string out;
+    for (auto const& f : face::examine(report, views))
+      if (f.is == face::health::ill) out += f.todo + "\n";
+    return out;
+  };
+  auto const has = [&](std::string const& settings, std::string_view words) {
+    return objections(settings).find(words) != std::string::npos;
+  };
+  for (auto const* const words : {"cookie", "UDP", "discovery connects"}) CHECK(has("#{}", words));
+  CHECK_FALSE(has("#{tls=>true}", "cookie"));
+  CHECK_FALSE(has("#{only_dials=>true}", "UDP"));
+  CHECK(has("#{only_dials=>true}", "do not listen"));
+  CHECK_FALSE(has("#{connect_all=>false}", "discovery connects"));
 }
 
 TEST_CASE("verdict: different releases are listed, and are no fault") {

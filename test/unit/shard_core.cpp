@@ -120,7 +120,9 @@ TEST_CASE("shard core: a kind whose shards do not fit into the named elections i
 TEST_CASE("shard core: it says what the election lacks") {
   subject s;
   CHECK(s.view().problem.starts_with("no election is configured"));
+  CHECK_FALSE(s.view().lacks_leader);
   s.tell(shard::leader_changed{});
+  CHECK(s.view().lacks_leader);
   CHECK(s.view().problem.starts_with("there is no leader"));
 }
 

@@ -53,8 +53,8 @@
 %% A fenced name is also `full' at the cluster's limit of named elections, and `draining' if its
 %% time runs out on a node that drains.
 -type error() :: {taken, pid()} | not_local | key_too_large | metadata_too_large | full | busy | withdrawn
-               | no_leader | not_configured | not_started | fenced | {no_scope, scope()} | badarg | timeout | not_running
-               | draining.
+               | no_leader | not_configured | not_started | fenced | {no_scope, scope()} | badarg
+               | draining | timeout | not_running.
 %% Reasons: dropped by request, its process ended, it gave way to another holder, its node is gone.
 -type event() :: {registered, key(), pid(), metadata()} | {unregistered, key(), pid(), reason()}
                | {joined, key(), pid(), metadata()} | {left, key(), pid(), reason()}.

@@ -39,8 +39,8 @@
     last = <<>> :: binary(),
     left_out = 0 :: non_neg_integer(),
     exited = false :: boolean(),
-    %% Why the last handshake failed, in its words.
-    refusal = none :: binary() | none,
+    %% Why the last handshake failed, in its words unless the cookies differ.
+    refusal = none :: binary() | bad_cookie | none,
     args = [] :: [unicode:chardata()],
     has_our_cookie = true :: boolean(),
     followed = new :: remora_vm_settings:followed() | new,
@@ -82,7 +82,7 @@ invite() ->
     end.
 
 %% @doc What the companion has logged about a failed handshake since this was last asked.
--spec refusal() -> binary() | none.
+-spec refusal() -> binary() | bad_cookie | none.
 refusal() ->
     try gen_server:call(?MODULE, refusal)
     catch exit:{noproc, _} -> none % It is managed elsewhere.
@@ -289,6 +289,8 @@ ended(#state{output = Output} = State) -> lists:foldl(fun line/2, State, remora_
 line(ready, State) -> State;
 line({Level, Meta, Text}, #state{left_out = LeftOut} = State) ->
     Next = case Meta of
+               #{event := <<"handshake_failed">>, fields := #{<<"cause">> := <<"bad_cookie">>}} ->
+                   State#state{last = Text, refusal = bad_cookie};
                #{event := <<"handshake_failed">>} -> State#state{last = Text, refusal = Text};
                #{} -> State#state{last = Text}
            end,

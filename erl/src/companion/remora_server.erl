@@ -205,11 +205,8 @@ why_refused_under_tls(Node, Deadline) ->
     case {remora_port:refusal(), remora_time:left(Deadline)} of
         {none, 0} -> why_unreachable(Node, {tls, Node, <<"its log says whether a certificate or the cookie was refused">>});
         {none, _} -> receive after ?COMES_PAUSE_MS -> why_refused_under_tls(Node, Deadline) end;
-        {Text, _} ->
-            case string:find(Text, "its cookie is not ours") of
-                nomatch -> {tls, Node, Text};
-                _ -> {cookie_mismatch, Node}
-            end
+        {bad_cookie, _} -> {cookie_mismatch, Node};
+        {Text, _} -> {tls, Node, Text}
     end.
 
 hello(Node, Deadline, Timeout) ->

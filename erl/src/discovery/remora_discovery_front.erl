@@ -101,7 +101,7 @@ first_deadline() -> remora_time:deadline(remora_state:call_timeout()).
 %% A stand-in has given nothing that could be refused.
 first({ok, {error, {option, Key, Text}}} = Refused, #state{checked = #{options := Options}} = State) ->
     case remora_state:discovery() of
-        new when map_size(Options) > 0 -> {stop, {shutdown, remora_discovery_options:problem(Key, Text)}};
+        new when map_size(Options) > 0 -> {stop, {shutdown, {discovery_option, Key, Text}}};
         _ -> {ok, configured(Refused, State#state{asked = undefined})}
     end;
 first(Answer, State) -> {ok, configured(Answer, State#state{asked = undefined})}.

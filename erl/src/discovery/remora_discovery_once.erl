@@ -25,7 +25,7 @@ validated_round(#{functions := Functions, options := Options} = Checked, Deadlin
     Others = maps:without([sources, dial_limit, dial_timeout, ask_timeout], Options),
     case map_size(Functions) > 0 andalso Others =/= #{} andalso Others =/= #{side => app}
          andalso remora_door:call(remora_door:discover_once(Others), min(remora_state:call_timeout(), remora_time:left(Deadline))) of
-        {ok, {error, {option, Key, Text}}} -> {error, remora_discovery_options:problem(Key, Text)};
+        {ok, {error, {option, Key, Text}}} -> {error, {discovery_option, Key, Text}};
         _ -> round(Checked, Deadline)
     end.
 
@@ -52,7 +52,7 @@ by_companion(Checked, Deadline) ->
     Request = remora_door:discover_once(remora_discovery_options:request(Checked)),
     Ask = fun() -> remora_door:call(Request, remora_time:left(Deadline)) end,
     case remora_discovery_front:stand_in(Checked, Ask) of
-        {ok, {error, {option, Key, Text}}} -> {error, remora_discovery_options:problem(Key, Text)};
+        {ok, {error, {option, Key, Text}}} -> {error, {discovery_option, Key, Text}};
         {ok, Answer} -> remora_discovery_result:tidy(Answer);
         {error, _} = Error -> Error
     end.

@@ -9,7 +9,7 @@
 %%% @private
 -module(remora_discovery_options).
 
--export([seal/1, check/1, request/1, problem/2, without_functions/1, has_multicast/1, listed/1]).
+-export([seal/1, check/1, request/1, without_functions/1, has_multicast/1, listed/1]).
 
 -export_type([given/0, source/0, functions/0, checked/0, problem/0, secret/0]).
 
@@ -232,17 +232,6 @@ request_source(Source) -> Source.
 give({give, Text}) -> remora_given:give(Text);
 give({secret_file, Path}) -> {secret_file, give(Path)};
 give(Value) -> Value.
-
-%% @doc The companion's refusal of an option. It reports every wrong source under `sources' and starts the text with the
-%% kind of the source, which callers get as the key.
--spec problem(term(), binary()) -> problem().
-problem(sources, Text) ->
-    case re:run(Text, "^([a-z_-]+)(?:: | needs a )", [{capture, all_but_first, binary}]) of
-        {match, [<<"srv">>]} -> {discovery_option, dns_srv, Text};
-        {match, [Kind]} -> {discovery_option, binary_to_atom(binary:replace(Kind, <<"-">>, <<"_">>)), Text};
-        nomatch -> {discovery_option, sources, Text}
-    end;
-problem(Key, Text) -> {discovery_option, Key, Text}.
 
 %% @doc Without the custom source: what the companion can do alone.
 -spec without_functions(checked()) -> checked().

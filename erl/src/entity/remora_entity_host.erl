@@ -80,9 +80,11 @@ handle_info(Due, State) when Due =:= report; Due =:= remora_shards_changed -> pr
 handle_info({{shard, Shard}, _, process, _, normal}, State) -> proceed(ended([Shard], State));
 handle_info({{shard, Shard}, _, process, _, _}, State) -> proceed(step({crashed, Shard}, State));
 handle_info({killed, Shards}, State) -> proceed(ended(Shards, State));
-handle_info({timeout, Timer, {problem, Text}}, #state{problem_timer = Timer, kind = #kind{id = Name}} = State) ->
+handle_info({timeout, Timer, {problem, Text, LacksLeader}},
+            #state{problem_timer = Timer, kind = #kind{id = Name}} = State) ->
     _ = spawn(fun() ->
-                  log(warning, "entities of ~ts are unavailable: ~ts", [Name, with_cause(Text)])
+                  Why = with_cause(Text, LacksLeader),
+                  log(warning, "entities of ~ts are unavailable: ~ts", [Name, Why])
               end),
     proceed(State);
 handle_info(Message, #state{report = {Asked, At}} = State) ->
@@ -146,11 +148,13 @@ answered({ok, {ok, _Version, Lease, same}}, At, State) -> step({answer, same, At
 %% The companion waits for the confirmation of a new view before it releases a shard.
 answered({ok, {ok, Version, Lease, #{run := Run, close := Close, problem := Problem} = View}}, At, #state{seen = Seen} = Before) ->
     State = route(View, step({answer, {Run, Close}, At + Lease, entities(Before)}, note_hosts(View, Before))),
-    set_problem(Problem, State#state{seen = Version, is_report_due = State#state.is_report_due orelse Version =/= Seen});
+    set_problem(Problem, maps:get(lacks_leader, View, false),
+                State#state{seen = Version, is_report_due = State#state.is_report_due orelse Version =/= Seen});
 answered({ok, {error, Why}}, At, State) ->
     answered({ok, {ok, 0, 0, #{run => [], close => [], routes => [], problem => explain(Why), refused => false}}}, At, State);
 %% No answer says nothing about the shards or the routes, so they stay as they are.
-answered({error, not_running}, _At, State) -> set_problem(explain(not_running), step(tick, State#state{seen = 0})).
+answered({error, not_running}, _At, State) ->
+    set_problem(explain(not_running), false, step(tick, State#state{seen = 0})).
 
 %% A standalone VM does not say, so the shards have to show it.
 note_hosts(#{draining := IsDraining, successor := HasSuccessor} = View, State) ->
@@ -185,22 +189,25 @@ owner(Vm, Token) ->
         {error, _} -> {failed, {no_owner, <<"the name of its owner ", Vm/binary, " is beyond max_node_atoms">>}}
     end.
 
-set_problem(Problem, #state{kind = Kind} = State) ->
+set_problem(Problem, LacksLeader, #state{kind = Kind} = State) ->
     Last = remora_entity_kind:get(problem, Kind, none),
     remora_entity_kind:put(problem, Problem, Kind),
     case Problem of
         Last -> State;
         none -> State#state{problem_timer = none};
-        _ -> State#state{problem_timer = erlang:start_timer(?PATIENCE_MS, self(), {problem, Problem})}
+        _ ->
+            Timer = erlang:start_timer(?PATIENCE_MS, self(), {problem, Problem, LacksLeader}),
+            State#state{problem_timer = Timer}
     end.
 
 %% Only the election knows why it has no leader. This waits for the companion.
-with_cause(<<"there is no leader", _/binary>> = Problem) ->
+-spec with_cause(Problem :: binary(), LacksLeader :: boolean()) -> binary().
+with_cause(Problem, true) ->
     case remora_door:call(remora_door:election(status)) of
         {ok, {ok, #{why_no_leader := Why}}} -> <<"there is no leader: ", Why/binary>>;
         _ -> Problem
     end;
-with_cause(Problem) ->
+with_cause(Problem, false) ->
     Problem.
 
 %% ---- Shards -----------------------------------------------------------------------------------------------------------
