@@ -1,5 +1,6 @@
 #include "face/entities.hpp"
 
+#include "base/text_file.hpp"
 #include "face/entity_summary.hpp"
 #include "face/fan_out.hpp"
 #include "face/key_spelling.hpp"
@@ -11,6 +12,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
+#include <optional>
 
 namespace remora::face {
 
@@ -52,6 +55,29 @@ node::task<etf::term> ask_entity_troubles(std::string kind, node::self me, std::
   co_return answer ? *answer : etf::make(etf::lst());
 }
 
+using troubles_by_node = std::map<std::string, etf::term>;
+
+node::task<troubles_by_node> collect_entity_troubles(node::self me, subject s, std::string kind) {
+  // Nodes that only call are asked too, because they know of dropped messages.
+  std::vector<std::string> peers;
+  for (auto const& peer : s.node.figures())
+    if (s.is_remora(peer) && s.node.is_member(peer.name)) peers.emplace_back(peer.name);
+  peer_question const ask = std::bind_front(ask_entity_troubles, kind);
+  auto answers = co_await ask_each(me, peers, ask);
+  answers.emplace(s.node.name().text(), own_entity_troubles(s, kind));
+  co_return answers;
+}
+
+// A listing shortens a long key, so only the key that it has listed can say what the text stands for.
+std::optional<etf::term> find_listed_key(troubles_by_node const& answers, std::string_view shown) {
+  for (auto const& [node, parts] : answers)
+    for (auto const part : items_in(parts))
+      for (auto const row : items_of(part_of(part, "troubles"), "keys"))
+        if (auto const key = part_of(row, "key"); !key.empty() && show_name(key) == shown)
+          return etf::term(key);
+  return std::nullopt;
+}
+
 // The terms travel encoded, so that the VM can refuse one that would create atoms.
 std::vector<std::string> encode_readings(key_readings const& key) {
   std::vector<std::string> out;
@@ -79,13 +105,7 @@ etf::term entity_record(std::string const& kind, etf::view found, bool is_doubtf
 } // namespace
 
 node::task<etf::term> survey_entities(node::self me, subject s, std::string kind) {
-  // Nodes that only call are asked too, because they know of dropped messages.
-  std::vector<std::string> peers;
-  for (auto const& peer : s.node.figures())
-    if (s.is_remora(peer) && s.node.is_member(peer.name)) peers.emplace_back(peer.name);
-  peer_question const ask = std::bind_front(ask_entity_troubles, kind);
-  auto answers = co_await ask_each(me, peers, ask);
-  answers.emplace(s.node.name().text(), own_entity_troubles(s, kind));
+  auto const answers = co_await collect_entity_troubles(me, s, kind);
   std::vector<etf::term> out;
   for (auto const& one : kinds_named(s, kind))
     out.push_back(summarise_kind(one, s.hosts.shards.routes(one.kind), answers));
@@ -104,7 +124,11 @@ node::task<etf::term> inspect_entity(node::self me, subject s, std::string kind,
   auto const no_answer =
       entities_error(fmt::format("the VM {} does not answer; ask the companion of another host", vm));
   if (!etf::is_node_text(vm)) co_return no_answer;
-  auto const readings = read_key(key);
+  auto readings = read_key(key);
+  if (readings.is_doubtful) {
+    auto const answers = co_await collect_entity_troubles(me, s, kind);
+    if (auto const listed = find_listed_key(answers, base::trim(key))) readings.terms = {*listed};
+  }
   auto const arguments = etf::make(etf::lst(kind, encode_readings(readings)));
   auto asking =
       s.hosts.gateway.rpc(me, etf::atom(vm), "remora_entity_inspection", "find", arguments, inspection_time);

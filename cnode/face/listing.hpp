@@ -11,10 +11,15 @@ namespace remora::face {
 
 inline constexpr std::size_t rows_max = 50; // of one page
 
-// #{columns, found, rows}; an unknown table has no rows. `from`: the first to be shown, in their order.
-etf::term list_rows(subject const& s, std::string_view table, std::string_view wanted, std::size_t from);
+// #{columns, found, rows}; an unknown table has no rows. `typed` is a term as key_spelling.hpp reads it, or a part of a
+// text. `from`: the first to be shown, in their order.
+etf::term list_rows(subject const& s, std::string_view table, std::string_view typed, std::size_t from);
 
-// A name, a group or the key of an entity, in Erlang's syntax and cut after 200 bytes.
+// The memberships that were joined through this node, and those that its VM's processes have joined through `pg`.
+std::size_t count_joined_here(subject const& s, pg::scope const& scope);
+
+// A name, a group or the key of an entity, in Erlang's syntax. One of more than 200 bytes is cut, and ends with a
+// hash of the whole term, so that it differs from others with the same beginning.
 std::string show_name(etf::view name);
 
 } // namespace remora::face

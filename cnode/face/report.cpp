@@ -6,6 +6,7 @@
 #include "face/counted_nodes.hpp"
 #include "face/entity_summary.hpp"
 #include "face/limits.hpp"
+#include "face/listing.hpp"
 #include "face/record.hpp"
 #include "face/services.hpp"
 #include "face/singletons.hpp"
@@ -77,7 +78,8 @@ terms limit_records(subject const& s) {
   return out;
 }
 
-terms scope_records(hosts::groups const& g) {
+terms scope_records(subject const& s) {
+  auto const& g = s.hosts.groups;
   terms out;
   for (auto const& name : g.scopes()) {
     auto const* const scope = g.find(name);
@@ -85,7 +87,7 @@ terms scope_records(hosts::groups const& g) {
     out.push_back(record()
                       .add("scope", name)
                       .add("groups", scope->user_group_count())
-                      .add("joined_here", scope->user_local_count())
+                      .add("joined_here", count_joined_here(s, *scope))
                       .add("nodes", scope->peer_count())
                       .take());
   }
@@ -265,7 +267,7 @@ etf::term report(subject const& s) {
                       .add("lacks_ipv6", vm_lacks_ipv6(s))
                       .take());
   if (h.names) out.add("names", names_record(*h.names));
-  out.add("scopes", scope_records(h.groups));
+  out.add("scopes", scope_records(s));
   if (auto native = native_records(h.scopes); !native.empty()) out.add("native_scopes", std::move(native));
   auto const discovered = h.discoverer.configured() ? h.discoverer.status() : discovery::status{};
   if (h.discoverer.configured()) {
