@@ -132,6 +132,7 @@ remora_test(setup.suites.otp29 ci 1000 NEEDS suites otp PROVIDES suites_otp29 EN
 # that are named here: they need root, Chromium, Prometheus, Elixir or Gleam, or take minutes. `all` is the whole suite.
 set(full_only_broadcast_stop stops_give_up_once_and_count)
 set(full_only_companion_fault connection_outlasts_a_lost_route)
+set(full_only_dashboard all)
 set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
 set(full_only_door cookie_on_stdin)
 set(full_only_election hosts read_only_disk)
@@ -164,7 +165,7 @@ set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
 # These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So they
 # run only on the machine's OTP.
-foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight entity_order example face
+foreach(suite automatic_voters c_node companion_absence companion_fault dashboard discovery door entity_cluster entity_insight entity_order example face
     model native native_restart page program readiness replacement scope scope_fence scope_presence scope_rooms service shim_election shim_many shim_membership shim_race
     service_health shim_singleton stalls)
   set(releases_${suite} none)
@@ -175,7 +176,7 @@ set(costs service_health 35 shim_singleton 190 entity_cluster 220 entity 50 enti
   shim_discovery 45 discovery 45 tls 60 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
   companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 20 broadcast_stop 45
-  stalls 80 native_restart 45 lifetime 30 replacement 70 name_rounds 40)
+  dashboard 55 stalls 80 native_restart 45 lifetime 30 replacement 70 name_rounds 40)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.

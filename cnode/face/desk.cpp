@@ -37,7 +37,7 @@ std::uint64_t read_number(std::string_view text) {
 } // namespace
 
 answer starting() { return refusal(503, "starting"); }
-answer too_long() { return refusal(431, "the headers are too long"); }
+answer too_long() { return refusal(431, "the URL or the headers are too long"); }
 
 answer desk::handle(request const& r) {
   if (r.method != "GET" && r.method != "HEAD") return refusal(405, "only GET is supported");
@@ -69,9 +69,8 @@ bool desk::may_see_names(request const& r) const {
 }
 
 answer desk::show(request const& r, std::string_view path) {
-  if (path == "/") return {.type = "text/html; charset=utf-8", .body = std::string(page_html())};
-  if (path == "/page.css") return {.type = "text/css; charset=utf-8", .body = std::string(page_css())};
-  if (path == "/page.js") return {.type = "text/javascript; charset=utf-8", .body = std::string(page_js())};
+  for (auto const& file : page_files())
+    if (path == file.path) return {.type = file.type, .body = std::string(file.content)};
   if (path == "/reasons") return {.type = json, .body = etf::to_json(reasons_term())};
   if (path == "/list") {
     auto const rows = list_rows(subject_, query_value(r.target, "of"), query_value(r.target, "find"),
@@ -87,7 +86,7 @@ answer desk::show(request const& r, std::string_view path) {
         [s = subject_, kind = query_value(r.target, "kind"),
          key = query_value(r.target, "key")](node::self me) { return inspect_entity(me, s, kind, key); });
   if (path == "/events") {
-    auto more = live_.open(read_number(r.last_event));
+    auto more = live_.open(r.last_event);
     if (!more)
       return refusal(503, fmt::format("{} dashboards are already open; close one", live::viewers_max));
     return {.type = "text/event-stream", .more = std::move(*more)};

@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include <charconv>
 #include <utility>
 
 namespace remora::face {
@@ -15,9 +16,9 @@ namespace remora::face {
 namespace {
 
 // Each line of JSON is a line of data; a message ends with an empty line.
-std::string as_message(std::string_view event, std::string_view lines, std::uint64_t id = 0) {
+std::string as_message(std::string_view event, std::string_view lines, std::string_view id = {}) {
   auto out = fmt::format("event: {}\n", event);
-  if (id != 0) out += fmt::format("id: {}\n", id);
+  if (!id.empty()) out += fmt::format("id: {}\n", id);
   while (!lines.empty()) {
     auto const end = std::min(lines.find('\n'), lines.size());
     out += "data: ";
@@ -41,7 +42,7 @@ struct live::viewer {
     std::string out;
     auto const before = seen;
     if (auto const lines = all->of.events->after(seen, events_bytes); seen > before)
-      out += as_message("log", lines, seen);
+      out += as_message("log", lines, all->id_prefix + std::to_string(seen));
     if (std::exchange(states, all->states) != all->states) out += all->state;
     return out;
   }
@@ -51,10 +52,14 @@ struct live::viewer {
   std::uint64_t states = 0;
 };
 
-std::optional<std::function<std::string()>> live::open(std::uint64_t seen) {
+std::optional<std::function<std::string()>> live::open(std::string_view last_id) {
   if (all_->viewers >= viewers_max) return std::nullopt;
-  // A number that there is not yet is of the node's last run.
-  auto const one = std::make_shared<viewer>(all_, seen <= all_->of.events->last() ? seen : 0);
+  // Nothing has been refreshed since the last viewer left.
+  if (all_->viewers == 0) all_->views = all_->services = {};
+  std::uint64_t seen = 0;
+  if (last_id.starts_with(all_->id_prefix))
+    std::from_chars(last_id.data() + all_->id_prefix.size(), last_id.data() + last_id.size(), seen);
+  auto const one = std::make_shared<viewer>(all_, std::min(seen, all_->of.events->last()));
   return [one] { return one->next(); };
 }
 
@@ -82,7 +87,8 @@ void live::build(std::shared_ptr<shared> const& all) {
 void live::ask_views(std::shared_ptr<shared> const& all) {
   auto& a = *all;
   auto peers = a.of.hosts.gateway.cluster_nodes();
-  if (a.asking || (a.of.node.now() - a.asked < views_each && peers == a.asked_peers && a.states > 0)) return;
+  bool const is_fresh = !a.views.empty() && a.of.node.now() - a.asked < views_each && peers == a.asked_peers;
+  if (a.asking || is_fresh) return;
   a.asking = true;
   a.asked = a.of.node.now();
   a.asked_peers = std::move(peers);

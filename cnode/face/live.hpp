@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace remora::face {
@@ -25,15 +26,15 @@ public:
 
   explicit live(subject const& s) : all_(std::make_shared<shared>(s)) {}
 
-  // What there is to say to a new viewer, whenever it is asked; it is one until this is destroyed. `seen`: the last event
-  // that it had from here before. None: viewers_max look already.
-  std::optional<std::function<std::string()>> open(std::uint64_t seen);
-  std::size_t viewers() const { return all_->viewers; }
+  // What there is to say to a new viewer, whenever it is asked; it is one until this is destroyed. `last_id` is the id of
+  // the last message that it had from here before. None: viewers_max look already.
+  std::optional<std::function<std::string()>> open(std::string_view last_id = {});
 
 private:
   struct shared {
-    explicit shared(subject const& s) : of(s) {}
+    explicit shared(subject const& s) : of(s), id_prefix(std::to_string(s.system.unix_ms()) + "-") {}
     subject of;
+    std::string id_prefix; // It names this run of the node, because each run numbers its events from 1.
     std::size_t viewers = 0;
     std::uint64_t states = 0; // built so far
     std::string state{};

@@ -214,7 +214,8 @@ asio::awaitable<void> web::shared::converse(shared& all, visitor_ptr who) {
 
 // Without a length: it ends with the connection. Whoever does not read is gone after request_time.
 asio::awaitable<void> web::shared::go_on(shared& all, visitor_ptr who, face::answer answer) {
-  auto text = web_head(answer, false, false) + "\r\n" + answer.more();
+  // Without this header, nginx holds the stream back until its buffer is full.
+  auto text = web_head(answer, false, false) + "X-Accel-Buffering: no\r\n\r\n" + answer.more();
   while (all.acceptor.is_open() && who->connection.is_open()) {
     if (!text.empty()) {
       within(all.limits.request_time, who);

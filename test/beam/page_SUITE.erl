@@ -23,8 +23,8 @@ shows_the_cluster(Config) ->
     browser:await(Page, "document.querySelectorAll('#event-list li').length >= 5", ?WAIT),
     [browser:shot(Page, picture(Name), Width, 900) || {Name, Width} <- [{"well-1280.png", 1280}, {"well-390.png", 390}]],
     %% A node's figures, by the keyboard alone.
-    browser:run(Page, ["(node => { node.focus(); node.dispatchEvent(new KeyboardEvent('keydown', {key: 'Enter'})); })(document.querySelector('",
-                       key([maps:get(node, Second)]), "'))"]),
+    browser:run(Page, ["document.querySelector('", key([maps:get(node, Second)]), "').focus()"]),
+    browser:press(Page, "Enter"),
     browser:await(Page, ["document.getElementById('details').textContent.includes('round trip')"], ?WAIT),
     %% One is killed, and its link is red; one hangs, and is suspected.
     Killed = killed(Config, Page, First, Third, 5),
@@ -35,9 +35,6 @@ shows_the_cluster(Config) ->
     ?assert(Killed =< 1_000),
     browser:await(Page, "!document.getElementById('problems').hidden", ?WAIT),
     [browser:shot(Page, picture(Name), Width, 900) || {Name, Width} <- [{"ill-1280.png", 1280}, {"ill-390.png", 390}]],
-    %% The slider shows what was before, with the keyboard too.
-    browser:run(Page, "(s => { s.value = 500; s.dispatchEvent(new Event('input')); })(document.getElementById('when'))"),
-    browser:await(Page, "!document.getElementById('moment').hidden", ?WAIT),
     ?assertEqual([], browser:errors(Page)),
     browser:close(Page),
     ok = remora_ct:thaw(Second),

@@ -65,11 +65,11 @@ gleam_by_git() {
 
 has_priv() { [ -f "$dir/remora/erl/priv/remora.toml" ]; }
 
-# The suites of the package are those that call it. page_SUITE needs Chromium, and upgrade_SUITE builds another release.
+# The suites of the package are those that call it. Two need Chromium, and upgrade_SUITE builds another release.
 rebar3_lists_every_suite() {
   grep -lE 'shim_ct|shimnode|remora_(sup|scope|registry|install|singleton|native|entity)' "$root"/test/beam/*_SUITE.erl | while read -r file; do
     suite=$(basename "$file" .erl)
-    case $suite in page_SUITE | upgrade_SUITE) continue ;; esac
+    case $suite in dashboard_SUITE | page_SUITE | upgrade_SUITE) continue ;; esac
     grep -qw "$suite" "$root/rebar.config" || { echo "rebar.config lacks $suite"; exit 1; }
   done
 }

@@ -3,6 +3,9 @@
 //   {"run": "document.title"}                                  {"value": ..}: of an expression in the page, awaited
 //   {"shot": "build/page.png", "width": 1280, "height": 900}   {"value": true}: a picture of the whole page
 //   {"errors": true}                                           {"value": [..]}: what the console has complained about so far
+//   {"press": "Tab"}                                           {"value": true}: Tab or Enter on the keyboard
+//   {"mouse": "mousePressed", "x": 10, "y": 20}                {"value": true}: the left button; also "mouseReleased"
+//   {"window": true}                                           {"value": true}: the URL in one more window, which gets the orders
 //
 // It ends with its standard input, and Chromium with it. Chromium speaks over two pipes (DevTools protocol), so that there
 // is no port to be found, and no package.
@@ -66,7 +69,10 @@ chromium.stdio[4].on('data', text => {
 
 async function begin() {
   const { targetInfos } = await send('Target.getTargets');
-  const { targetId } = targetInfos.find(one => one.type === 'page');
+  await navigate(targetInfos.find(one => one.type === 'page'));
+}
+
+async function navigate({ targetId }) {
   ({ sessionId: session } = await send('Target.attachToTarget', { targetId, flatten: true }));
   for (const domain of ['Runtime', 'Log', 'Page']) await send(`${domain}.enable`);
   await send('Page.navigate', { url: process.argv[2] });
@@ -74,6 +80,20 @@ async function begin() {
 
 async function carry_out(order) {
   if (order.errors) return errors;
+  if (order.window) {
+    session = undefined;
+    await navigate(await send('Target.createTarget', { url: 'about:blank', newWindow: true }));
+    return true;
+  }
+  if (order.press) {
+    const key = { Tab: { windowsVirtualKeyCode: 9 }, Enter: { windowsVirtualKeyCode: 13, text: '\r' } }[order.press];
+    for (const type of ['keyDown', 'keyUp']) await send('Input.dispatchKeyEvent', { type, key: order.press, ...key });
+    return true;
+  }
+  if (order.mouse) {
+    await send('Input.dispatchMouseEvent', { type: order.mouse, x: order.x, y: order.y, button: 'left', clickCount: 1 });
+    return true;
+  }
   if (order.run) {
     const { result, exceptionDetails } = await send('Runtime.evaluate', {
       expression: order.run,

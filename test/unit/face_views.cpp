@@ -227,6 +227,10 @@ TEST_CASE("face: a page of many names, those with a text in them, in their order
   w.pass(1s);
   for (auto const* const wanted : {"40123", "012", "{device,40123}", "device"})
     CHECK(page(wanted, 0).starts_with(wanted == std::string_view("012") ? "2 2 " : "1 1 {device,40123}"));
+  for (auto const* const typed : {"{device, 40123}", "{:device, 40123}", "Device(40123)", " device "})
+    CHECK_MESSAGE(page(typed, 0) == "1 1 {device,40123}", typed);
+  CHECK(page("\"name 007\"", 0) == "1 1 <<\"name 007\">>");
+  CHECK(page("w", 0) == "0 0 -"); // It is the tag of an atom in the external format.
   CHECK(page("nothing", 0) == "0 0 -");
   CHECK(page("", 1'000'000) == "121 0 -");
   CHECK(face::query_value("/list?of=names&find=a%20b%2B+c&from=7", "find") == "a b+ c");
@@ -235,12 +239,39 @@ TEST_CASE("face: a page of many names, those with a text in them, in their order
   // And as many viewers as there may be; one that goes makes room.
   face::live live(subject);
   std::vector<std::function<std::string()>> viewers;
-  for (std::size_t i = 0; i < face::live::viewers_max; ++i) viewers.push_back(*live.open(0));
-  CHECK_FALSE(live.open(0));
+  for (std::size_t i = 0; i < face::live::viewers_max; ++i) viewers.push_back(*live.open());
+  CHECK_FALSE(live.open());
   CHECK(viewers.front()().find("event: state\ndata: {\"report\":{\"node\":\"a@h\"") != std::string::npos);
   CHECK(viewers.front()().empty()); // nothing new
   viewers.pop_back();
-  CHECK(live.open(0).has_value());
+  CHECK(live.open().has_value());
+}
+
+TEST_CASE("face: long names with the same beginning are shown differently, within 200 bytes") {
+  auto const shown = [](std::size_t size, char last) {
+    return face::show_name(*etf::make(std::string(size - 1, 'a') + last));
+  };
+  CHECK(shown(194, 'b').ends_with("ab\">>"));
+  for (std::size_t const size : {195U, 400U, 5'000U}) {
+    CHECK(shown(size, 'b').size() == 200);
+    CHECK(shown(size, 'b') != shown(size, 'c'));
+  }
+}
+
+TEST_CASE("face: a viewer continues after its last event, unless that was of another run") {
+  world w(1);
+  auto& node = w.add("a@h");
+  auto const subject = quiet_subject(node, door::install(node, {.version = "1.2.3"}));
+  w.run();
+  subject.events->keep_events();
+  for (auto const* const text : {"first", "second"})
+    subject.events->add({.level = "info", .event = text, .text = text, .fields = {}}, node.now(), 0);
+  face::live live(subject);
+  auto const after = [&](std::string_view id) { return (*live.open(id))(); };
+  CHECK(after("").find("id: 1700000000000-2\n") != std::string::npos);
+  CHECK(after("1700000000000-1").find("first") == std::string::npos);
+  CHECK(after("1700000000000-1").find("second") != std::string::npos);
+  for (auto const* const id : {"1600000000000-1", "1"}) CHECK(after(id).find("first") != std::string::npos);
 }
 
 } // namespace face_views_test
