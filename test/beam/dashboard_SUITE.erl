@@ -10,7 +10,7 @@
 
 cases() ->
     [names, group_nodes, too_many_viewers, silent_connection, many_windows, long_keys,
-     keyboard_and_mouse, restart].
+     singletons, keyboard_and_mouse, restart].
 
 peers() -> lists:duplicate(3, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -68,7 +68,17 @@ group_nodes(Config) ->
     shows(Page, "#rows tr", ["^{room,42}pg10", name(B), " .1.$"]),
     Join(A),
     shows(Page, "#rows tr", ["^{room,42}pg21", name(A), " .1., ", name(B), " .1.$"]),
-    shows(Page, "#cards dd", "groups, 1 joined here").
+    shows(Page, "#cards dd", "^1 groups, 1 joined here").
+
+singletons(Config) ->
+    C = peer(3, Config),
+    Child = rcall(C, remora_singleton, child_spec, [single, {entity_app, start_singleton, []}]),
+    ok = rcall(C, entity_app, supervise, [Child]),
+    Page = open(Config),
+    shows(Page, "#cards dd[data-key=single]", ["^", name(C)]),
+    choose_table(Page, "groups"),
+    shows(Page, "#rows th", "Group"),
+    ?assertEqual(nomatch, re:run(texts(Page, "#rows"), "remora_singleton")).
 
 long_keys(Config) ->
     Page = open(Config),

@@ -8,7 +8,7 @@ const unconnected_shown = 5;
 
 export const link_words = { up: 'connected', half: 'connected on one side, or being dialled', cut: 'not connected' };
 export const kind_words = { vm: 'a VM', companion: 'a remora node', unknown: 'a node' };
-export const status_words = { up: 'alive', suspect: 'suspect', crashed: 'crashed', gone: 'down' };
+export const status_words = { up: 'alive', suspect: 'suspect', crashed: 'crashed', gone: 'not connected' };
 
 function known_kinds() {
   const kinds = { otp: 'vm', beam: 'vm', vm: 'vm', remora: 'companion' };
@@ -69,10 +69,16 @@ export function find_cluster() {
   return { nodes, links: find_links(nodes, sees), sees, has_answered: name => seen.has(name) };
 }
 
-export const node_tone = node => ({ up: 'good', suspect: 'half', crashed: 'half', gone: 'bad' })[node.status];
+// Only the node can tell whether a missing node or link is a fault. It may have stopped, or still be connecting.
+export const missing_tone = () => (list(state.report.problems).every(one => one.is_warning) ? 'quiet' : 'bad');
+
+export function node_tone({ status, absence }) {
+  if (status === 'gone') return absence ? 'bad' : missing_tone();
+  return status === 'up' ? 'good' : 'half';
+}
 
 // The links of a crashed node are no worse than the crash.
 export function link_tone({ a, b, status }) {
   if (status === 'up') return 'good';
-  return status === 'half' || a.status === 'crashed' || b.status === 'crashed' ? 'half' : 'bad';
+  return status === 'half' || a.status === 'crashed' || b.status === 'crashed' ? 'half' : missing_tone();
 }

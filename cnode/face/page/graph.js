@@ -1,5 +1,5 @@
 // The picture of the cluster, in which a node or a link can be chosen.
-import { kind_words, link_tone, link_words, nodes_shown, status_words } from './cluster.js';
+import { kind_words, link_tone, link_words, node_tone, nodes_shown, status_words } from './cluster.js';
 import { show_details } from './details.js';
 import { by, draw, patch } from './dom.js';
 import { host, short_name } from './format.js';
@@ -29,7 +29,7 @@ function draw_node(node, [x, y], shows_host) {
   return button(
     node.name,
     [...label.filter(Boolean), node.absence?.cause ?? status_words[node.status]].join(', '),
-    `${node.kind} ${node.status} ${node.self ? 'self' : ''}`,
+    `${node.kind} ${node.status} ${node_tone(node)} ${node.self ? 'self' : ''}`,
     node.kind === 'companion'
       ? draw('circle', { cx: x, cy: y, r: 14, class: 'shape' })
       : draw('rect', { x: x - 13, y: y - 13, width: 26, height: 26, rx: node.kind === 'vm' ? 4 : 9, class: 'shape' }),

@@ -1,5 +1,5 @@
 // The table of who sees whom.
-import { nodes_shown } from './cluster.js';
+import { missing_tone, nodes_shown } from './cluster.js';
 import { by, make, patch } from './dom.js';
 import { list, state } from './state.js';
 
@@ -13,7 +13,7 @@ export function show_matrix({ nodes, sees, has_answered }) {
     if (name === other) return ['itself', '·', 'itself'];
     if (sees(name, other) === undefined) return ['silent', '?', has_answered(name) ? 'hidden' : 'no answer'];
     if (sees(name, other)) return ['sees', '✓', `${name} sees ${other}`];
-    return ['misses', '✕', `${name} does not see ${other}`];
+    return [`misses ${missing_tone()}`, '✕', `${name} does not see ${other}`];
   };
   const cell = ([type, sign, words]) => make('td', { class: type, title: words, 'aria-label': words }, sign);
   const row = (name, i) =>
