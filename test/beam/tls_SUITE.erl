@@ -12,7 +12,7 @@ cases() ->
      disconnects_hung_node, first_expiry_of_the_chain, expiry_of_each_role, refusal_names_the_expired,
      forecast_follows_otp, old_copy_needs_a_vm,
      probes_outlast_expiry, hung_node_fails_despite_expiry, file_behind_a_link, port_closes_unanswered,
-     exiting_node_is_no_proxy, unverified_expiry_is_no_problem].
+     exiting_node_is_no_proxy, unverified_expiry_is_no_problem, companion_has_another_cookie].
 
 -define(EXPIRED, "-startdate 20200101000000Z -enddate 20210101000000Z").
 
@@ -545,6 +545,14 @@ register_port(Config, Name, Port) ->
     ok = gen_tcp:send(Epmd, [<<(byte_size(Request)):16>>, Request]),
     {ok, <<118, 0, _/binary>>} = gen_tcp:recv(Epmd, 0, 10_000),
     Epmd.
+
+%% Only the companion knows that the cookie failed, and not a certificate.
+companion_has_another_cookie(Config) ->
+    File = filename:join(proplists:get_value(priv_dir, Config), remora_ct:unique("cookie")),
+    ok = file:write_file(File, "another"),
+    ok = file:change_mode(File, 8#400),
+    ?assertMatch({error, {companion, {cookie_mismatch, _}}},
+                 shim_ct:start(peer(1, Config), #{cookie_file => File})).
 
 unverified_expiry_is_no_problem(Config) ->
     Old = authority:issue(proplists:get_value(authority, Config), "old", #{more => ?EXPIRED}),
