@@ -165,7 +165,7 @@ set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
 # These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So they
 # run only on the machine's OTP.
-foreach(suite automatic_voters c_node companion_absence companion_fault dashboard discovery door entity_cluster entity_insight entity_order example face
+foreach(suite absence automatic_voters c_node companion_absence companion_fault dashboard discovery door entity_cluster entity_insight entity_order example face
     model native native_restart page program readiness replacement scope scope_fence scope_presence scope_rooms service shim_election shim_many shim_membership shim_race
     service_health shim_singleton stalls)
   set(releases_${suite} none)
@@ -176,12 +176,12 @@ set(costs service_health 35 shim_singleton 190 entity_cluster 220 entity 50 enti
   shim_discovery 45 discovery 45 tls 60 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
   companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 20 broadcast_stop 45
-  dashboard 55 stalls 80 native_restart 45 lifetime 30 replacement 70 name_rounds 40)
+  dashboard 55 stalls 80 native_restart 45 lifetime 30 replacement 70 name_rounds 40 absence 45)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
 set(with_mixed automatic_voters companion_absence lobby scope scope_fence shim_api shim_election shim_membership)
-set(with_hidden ${with_mixed} casts entity_cluster entity_insight entity_order hung lifetime mailbox name_rounds names readiness replacement scope_presence scope_rooms shim_discovery shim_guard shim_healing shim_local shim_race
+set(with_hidden ${with_mixed} absence casts entity_cluster entity_insight entity_order hung lifetime mailbox name_rounds names readiness replacement scope_presence scope_rooms shim_discovery shim_guard shim_healing shim_local shim_race
   shim_singleton stalls tls vm_settings)
 # These runs are left to the release check. Each suite has the same expectations in every visibility, or runs in the other one in CI.
 set(repeats_hidden automatic_voters entity_insight scope scope_fence shim_election shim_membership shim_singleton tls)

@@ -71,6 +71,8 @@ constexpr std::array all{
     request{"undrain", 0, allowed::owner, "undrain", "ok"},
     request{"companion_of", 2, allowed::anyone, "{companion_of, Vm}",
             "ok; the node that asks is the companion of Vm"},
+    request{"condition", 3, allowed::anyone, "{condition, Node, running | stopped | crashed | hangs}",
+            "ok; a member reports on itself or its VM"},
     request{"only_dials", 0, allowed::anyone, "only_dials",
             "ok; other machines cannot connect to the node that asks"},
     request{"member", 0, allowed::anyone, "member",

@@ -18,6 +18,7 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_log(requests);
   install_discovery(node, requests, out.discoverer, out.given);
   install_application(requests, out.application, out.scopes, out.election);
+  install_absences(requests, out.absences);
   install_companions(node, requests, out.application, out.gateway, out.names);
   install_membership(node, requests, out.membership, out.given);
   install_expulsion(node, requests, out.membership, out.gateway, out.shards);

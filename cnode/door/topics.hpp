@@ -12,6 +12,7 @@ namespace remora::door {
 // The process whose entry is being applied from the VM's log, if the VM needs no echo of it.
 using logged_entry = std::optional<etf::pid>;
 
+void install_absences(router& requests, hosts::absences const& absences);
 void install_application(router& requests, hosts::application const& a, hosts::scopes const& s,
                          hosts::election const& e);
 void install_cluster(node::core& node, router& requests, otp::about const& program, hosts::groups const& g,

@@ -6,6 +6,7 @@
 #include "face/record.hpp"
 #include "face/screen.hpp"
 #include "face/verdict.hpp"
+#include "hosts/absences.hpp"
 
 #include <fmt/format.h>
 
@@ -25,10 +26,21 @@ constexpr std::int64_t probes_judged = 5;       // fewer say nothing
 std::string_view name_of(health h) {
   switch (h) {
   case health::well: return "fine";
+  case health::warning: return "warning";
   case health::ill: return "wrong";
   case health::unknown: return "unknown";
   }
   return "unknown";
+}
+
+paint paint_of(health h) {
+  switch (h) {
+  case health::well: return paint::good;
+  case health::warning: return paint::warning;
+  case health::ill: return paint::bad;
+  case health::unknown: break;
+  }
+  return paint::dim;
 }
 
 // What nodes should have alike, by what compare() calls it.
@@ -70,8 +82,15 @@ void examine_problems(etf::view report, etf::view views, std::vector<finding>& o
   for (auto const p : items_of(report, "problems")) {
     auto const kind = text_of(p, "kind");
     auto const check = is_true(p, "blocks_readiness") ? "ready" : kind == "link" ? "links" : kind;
-    out.push_back({check, health::ill, text_of(p, "text"), text_of(p, "todo")});
+    out.push_back({check, is_true(p, "is_warning") ? health::warning : health::ill, text_of(p, "text"),
+                   text_of(p, "todo")});
   }
+  std::vector<std::string> stopped;
+  for (auto const one : items_of(report, "absences"))
+    if (text_of(one, "cause") == "stopped") stopped.push_back(text_of(one, "node"));
+  if (!stopped.empty())
+    out.push_back(
+        {"stops", health::well, hosts::describe_condition(name_a_few(stopped), swim::condition::stopped)});
   auto const is_told = [&](auto const& is) { return std::ranges::any_of(out, is); };
   // The node's own view is a moment newer than its report, so the counts in it may differ.
   for (auto const& p : reported_problems(views))
@@ -195,12 +214,9 @@ std::vector<finding> examine(etf::view report, etf::view views) {
 sheet show_findings(std::vector<finding> const& all) {
   sheet out;
   for (auto const& f : all) {
-    out.row({{std::string(name_of(f.is)), f.is == health::well  ? paint::good
-                                          : f.is == health::ill ? paint::bad
-                                                                : paint::dim},
-             {f.check},
-             {f.text}});
-    if (f.is == health::ill && !f.todo.empty()) out.row({{""}, {""}, {"-> " + f.todo}});
+    out.row({{std::string(name_of(f.is)), paint_of(f.is)}, {f.check}, {f.text}});
+    if ((f.is == health::ill || f.is == health::warning) && !f.todo.empty())
+      out.row({{""}, {""}, {"-> " + f.todo}});
   }
   return out;
 }

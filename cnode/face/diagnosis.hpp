@@ -10,7 +10,7 @@
 
 namespace remora::face {
 
-enum class health : std::uint8_t { well, ill, unknown };
+enum class health : std::uint8_t { well, warning, ill, unknown };
 
 struct finding {
   std::string check;

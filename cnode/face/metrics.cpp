@@ -1,5 +1,6 @@
 #include "face/metrics.hpp"
 
+#include "face/absences.hpp"
 #include "face/limits.hpp"
 #include "face/reading.hpp"
 #include "face/services.hpp"
@@ -185,6 +186,12 @@ void add_members(look const& l, samples& to) {
     to.add(number(l.hosts().membership.count(s)), {swim::name_of(s)});
 }
 
+void add_absent_nodes(look const& l, samples& to) {
+  auto const all = find_absent_nodes(l.of, l.discovered);
+  for (auto const cause : absence_causes)
+    to.add(static_cast<double>(std::ranges::count(all, cause, &absent_node::word)), {cause});
+}
+
 // Metrics of a service that does not run are not there.
 template <class Value>
 void if_member(look const& l, samples& to, Value const& value) {
@@ -331,6 +338,9 @@ constexpr std::array all{
              each_scope(l, to, [](auto const& s) { return number(s.user_local_count()); });
            }},
 
+    metric{"remora_absent_nodes", type::gauge, "", "cause",
+           "Nodes that hang, or that have stopped, crashed or become unreachable within ten minutes",
+           add_absent_nodes},
     metric{"remora_members", type::gauge, "", "status", "Cluster members", add_members},
     metric{"remora_membership_health", type::gauge, "", "", "Lifeguard's timeout multiplier; 1 is healthy",
            [](look const& l, samples& to) {

@@ -67,13 +67,21 @@ constexpr std::array reasons_known{
            "see the log; report it if it is an OTP node"},
     reason{"no_descriptors", "this node is out of file descriptors", "raise LimitNOFILE, or ulimit -n"},
     reason{"leaving", "this node is shutting down", ""},
+    // Why a node is not there.
+    reason{"stopped", "it was shut down on purpose", ""},
+    reason{"crashed", "it ended without an orderly stop",
+           "it was killed or halted, ran out of memory, or its application failed; see its log, its "
+           "erl_crash.dump and the kernel's log"},
+    reason{"hangs", "the VM does not answer its companion",
+           "the VM is paused, swapped out or short of CPU time; resume or restart it"},
+    reason{"connections_ended", "it has stopped, crashed or disconnected", ""},
     // Events.
     reason{"member_suspected", "it answered neither direct nor indirect probes",
            "it has a few seconds to refute the suspicion"},
     reason{"member_cleared", "it answered after all; it was slow, or datagrams were lost", ""},
     reason{"member_died", "it did not refute the suspicion in time",
            "check its host, and the network between the nodes"},
-    reason{"member_left", "it shut down gracefully", ""},
+    reason{"member_left", "it has announced that it leaves", ""},
     reason{"name_clash", "two live nodes have the same name", "rename one of the two"},
     reason{"global_clash", "both sides of a partition registered the name, and its policy chose one holder",
            "the losing process should register again, or continue without the name"},

@@ -3,6 +3,7 @@
 #include "base/node_name.hpp"
 #include "dist/flags.hpp"
 #include "door/discovery_terms.hpp"
+#include "face/absences.hpp"
 #include "face/counted_nodes.hpp"
 #include "face/entity_summary.hpp"
 #include "face/limits.hpp"
@@ -119,9 +120,15 @@ etf::term names_record(hosts::names const& n) {
       .take();
 }
 
-terms member_records(hosts::membership const& m, discovery::status const& discovered) {
-  auto const members = m.members();
-  counted_nodes const counted(m, members, discovered);
+// Membership lists a VM that has stopped, and a visitor that has gone, as dead.
+bool has_departed(subject const& s, counted_nodes const& counted, swim::member const& member) {
+  if (member.status != swim::status::dead) return false;
+  if (auto const known = s.hosts.absences.find(member.node)) return known->cause == swim::condition::stopped;
+  return member.kind == swim::kind::beam && !counted.counts(member) && !s.reaches(member.node);
+}
+
+terms member_records(subject const& s, std::vector<swim::member> const& members,
+                     counted_nodes const& counted) {
   // The members that do not count get only the places that the others leave.
   auto const needed = std::ranges::count_if(members, [&](auto const& one) { return counted.counts(one); });
   auto spare = static_cast<std::ptrdiff_t>(reported_max) - needed;
@@ -137,13 +144,19 @@ terms member_records(hosts::membership const& m, discovery::status const& discov
                       .add("for_ms", ms_of(one.for_so_long))
                       .add("companion", text_or_none(one.companion))
                       .add("counts", counts)
+                      .add("has_departed", has_departed(s, counted, one))
                       .take());
   }
   return out;
 }
 
-etf::term membership_record(hosts::membership const& m, discovery::status const& discovered) {
+etf::term membership_record(subject const& of, discovery::status const& discovered) {
+  auto const& m = of.hosts.membership;
+  auto const members = m.members();
+  counted_nodes const counted(m, members, discovered);
   record out;
+  out.add("departed",
+          std::ranges::count_if(members, [&](auto const& one) { return has_departed(of, counted, one); }));
   for (auto const s : {swim::status::alive, swim::status::suspect, swim::status::dead, swim::status::left})
     out.add(swim::name_of(s), m.count(s));
   auto const seen = m.metrics();
@@ -153,7 +166,7 @@ etf::term membership_record(hosts::membership const& m, discovery::status const&
       .add("probes_failed", seen.probes_failed)
       .add("datagrams_in", seen.packets_in);
   out.add("datagrams_refused", refused.unknown_key + refused.not_authentic);
-  return out.add("members", member_records(m, discovered)).take();
+  return out.add("members", member_records(of, members, counted)).take();
 }
 
 // The hosts without which the voters that this node reaches would be no majority.
@@ -275,7 +288,8 @@ etf::term report(subject const& s) {
     if (status.nodes.size() > reported_max) status.nodes.resize(reported_max);
     out.add("discovery", door::to_term(status, true, node.now()));
   }
-  if (h.membership.started()) out.add("membership", membership_record(h.membership, discovered));
+  out.add("absences", absences_term(find_absent_nodes(s, discovered)));
+  if (h.membership.started()) out.add("membership", membership_record(s, discovered));
   if (h.election.started()) out.add("election", election_record(node, h.election));
   out.add("singletons", singleton_records(s));
   if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
@@ -309,7 +323,7 @@ etf::term own_view(subject const& s) {
   if (h.names) out.add("names", h.names->count());
   if (h.membership.started()) out.add("alive", h.membership.count(swim::status::alive));
   if (h.election.started()) out.add("leader", text_or_none(h.election.status().leader));
-  return out.add("problems", problems_term(find_problems(s))).take();
+  return out.add("problems", problems_term(without_warnings(find_problems(s)))).take();
 }
 
 } // namespace remora::face

@@ -29,12 +29,36 @@ cell right(std::string text, paint as = paint::plain) { return {std::move(text),
 // The owner's commands, such as this one, are gone in a moment.
 bool is_visitor(etf::view peer) { return is_true(peer, "command"); }
 
+bool is_warning(etf::view problem) { return is_true(problem, "is_warning"); }
+
+// It is empty unless the node is among the report's absences.
+std::string cause_of(etf::view r, std::string const& node) {
+  for (auto const one : items_of(r, "absences"))
+    if (text_of(one, "node") == node) return text_of(one, "cause");
+  return {};
+}
+
+paint paint_of_absent(std::string_view cause) {
+  if (cause == "stopped") return paint::dim;
+  return cause == "crashed" ? paint::warning : paint::bad;
+}
+
+void put_absences(etf::view r, sheet& to) {
+  auto const all = items_of(r, "absences");
+  if (all.empty()) return;
+  to.title(fmt::format("Absent nodes: {}", all.size()));
+  for (auto const one : std::span(all).first(std::min(all.size(), members_shown_max)))
+    to.row({{"  " + text_of(one, "text"), paint_of_absent(text_of(one, "cause"))},
+            right(show_time(number_of(one, "for_ms")))});
+  if (all.size() > members_shown_max) to.line("  `--json` lists more", paint::dim);
+}
+
 void put_problems(etf::view r, sheet& to) {
   auto const problems = items_of(r, "problems");
   if (problems.empty()) return;
   to.title("Problems");
   for (auto const p : problems) {
-    to.line("  " + text_of(p, "text"), paint::bad);
+    to.line("  " + text_of(p, "text"), is_warning(p) ? paint::warning : paint::bad);
     if (auto const todo = text_of(p, "todo"); !todo.empty()) to.line("    -> " + todo, paint::dim);
   }
   to.title("Node");
@@ -43,12 +67,14 @@ void put_problems(etf::view r, sheet& to) {
 void put_verdict(etf::view r, sheet& to) {
   auto const why = texts_of(r, "not_ready");
   auto const problems = items_of(r, "problems");
-  bool const is_healthy = why.empty() && problems.empty();
-  to.row({{text_of(r, "node"), paint::title},
-          {is_healthy    ? "ready"
-           : why.empty() ? "ready, but not healthy"
-                         : "not ready",
-           is_healthy ? paint::good : paint::bad}});
+  cell verdict{"ready", paint::good};
+  if (!why.empty())
+    verdict = {"not ready", paint::bad};
+  else if (!std::ranges::all_of(problems, is_warning))
+    verdict = {"ready, but not healthy", paint::bad};
+  else if (!problems.empty())
+    verdict = {"ready, with a warning", paint::warning};
+  to.row({{text_of(r, "node"), paint::title}, verdict});
   put_problems(r, to);
 }
 
@@ -107,7 +133,7 @@ void put_peers(etf::view r, etf::view before, sheet& to) {
     auto const name = text_of(p, "node");
     auto const state = text_of(p, "state");
     if (state != "up") {
-      to.row({{"  " + name}, {state, paint::bad}});
+      to.row({{"  " + name}, {state, paint_of_absent(cause_of(r, name))}});
       continue;
     }
     auto const was =
@@ -131,12 +157,13 @@ void put_peers(etf::view r, etf::view before, sheet& to) {
 
 bool is_down(etf::view link) { return !link.empty() && !link.is_atom("undefined") && !is_true(link, "up"); }
 
-void put_link(std::string const& node, std::string_view whose, etf::view link, sheet& to) {
+void put_link(etf::view r, std::string const& node, std::string_view whose, etf::view link, sheet& to) {
   if (!is_down(link)) return;
   auto const word = text_of(link, "reason");
   auto const failures = number_of(link, "failures");
   to.row({{"  " + node},
-          {fmt::format("not connected{}: {}", whose, word.empty() ? "not tried yet" : word), paint::bad},
+          {fmt::format("not connected{}: {}", whose, word.empty() ? "not tried yet" : word),
+           paint_of_absent(cause_of(r, node))},
           {failures == 0 ? "" : fmt::format("{} attempts", failures)},
           {is_true(link, "dialling") ? "retrying now"
                                      : fmt::format("retry in {}", show_time(number_of(link, "next_ms")))}});
@@ -145,7 +172,7 @@ void put_link(std::string const& node, std::string_view whose, etf::view link, s
             paint::dim);
 }
 
-void put_discovery(etf::view d, sheet& to) {
+void put_discovery(etf::view r, etf::view d, sheet& to) {
   to.title("Discovery: " + text_of(d, "state"));
   for (auto const s : items_of(d, "sources")) {
     auto const trouble = part_of(s, "trouble").tuple<2>();
@@ -158,8 +185,8 @@ void put_discovery(etf::view d, sheet& to) {
   std::erase_if(nodes,
                 [](etf::view n) { return !is_down(part_of(n, "companion")) && !is_down(part_of(n, "app")); });
   for (auto const n : std::span(nodes).first(std::min(nodes.size(), absent_shown_max))) {
-    put_link(text_of(n, "node"), "", part_of(n, "companion"), to);
-    put_link(text_of(n, "node"), " with the VM", part_of(n, "app"), to);
+    put_link(r, text_of(n, "node"), "", part_of(n, "companion"), to);
+    put_link(r, text_of(n, "node"), " with the VM", part_of(n, "app"), to);
   }
   if (nodes.size() > absent_shown_max) to.line("  more are not connected; `--json` lists them", paint::dim);
 }
@@ -184,9 +211,11 @@ void put_names(etf::view r, sheet& to) {
   }
 }
 
-void put_members(etf::view m, sheet& to) {
+void put_members(etf::view r, etf::view m, sheet& to) {
+  auto const departed = number_of(m, "departed");
   to.title(fmt::format("Members: {} alive, {} suspect, {} dead, {} left", number_of(m, "alive"),
-                       number_of(m, "suspect"), number_of(m, "dead"), number_of(m, "left")));
+                       number_of(m, "suspect"), number_of(m, "dead") - departed,
+                       number_of(m, "left") + departed));
   if (number_of(m, "multiplier") > 1)
     to.line("  probe replies arrive late: this host is short of CPU time, or datagrams are lost", paint::bad);
   auto all = items_of(m, "members");
@@ -200,10 +229,14 @@ void put_members(etf::view m, sheet& to) {
   for (std::size_t i = 0; i < shown; ++i) {
     auto const status = text_of(all[i], "status");
     auto const companion = text_of(all[i], "companion");
+    auto const cause = cause_of(r, text_of(all[i], "node"));
+    cell state{status, status == "alive" ? paint::good : is_departed(all[i]) ? paint::dim : paint::bad};
+    if (!cause.empty() && cause != "unreachable")
+      state = {cause, paint_of_absent(cause)};
+    else if (is_true(all[i], "has_departed"))
+      state = {"left", paint::dim};
     to.row({{"  " + text_of(all[i], "node")},
-            {status, status == "alive"     ? paint::good
-                     : is_departed(all[i]) ? paint::dim
-                                           : paint::bad},
+            state,
             right(show_time(number_of(all[i], "for_ms"))),
             {companion == "none" ? text_of(all[i], "kind") : "companion " + companion}});
   }
@@ -303,10 +336,11 @@ sheet show_report(etf::view report, etf::view before) {
     for (auto const& n : nodes) out.line("  " + n);
     return out;
   }
+  put_absences(report, out);
   put_peers(report, before, out);
-  if (auto const d = part_of(report, "discovery"); !d.empty()) put_discovery(d, out);
+  if (auto const d = part_of(report, "discovery"); !d.empty()) put_discovery(report, d, out);
   put_names(report, out);
-  if (auto const m = part_of(report, "membership"); !m.empty()) put_members(m, out);
+  if (auto const m = part_of(report, "membership"); !m.empty()) put_members(report, m, out);
   if (auto const e = part_of(report, "election"); !e.empty()) put_election(e, out);
   put_singletons(report, out);
   for (auto const kind : items_of(report, "entities")) put_shards(kind, out);

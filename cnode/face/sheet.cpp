@@ -43,6 +43,7 @@ std::string_view code_of(paint p) {
   case paint::plain: return "";
   case paint::title: return "\033[1m";
   case paint::good: return "\033[32m";
+  case paint::warning: return "\033[33m";
   case paint::bad: return "\033[31m";
   case paint::dim: return "\033[2m";
   }

@@ -16,7 +16,7 @@ struct terminal {
   bool wraps = false;     // Text beyond the width continues on the next line, instead of being cut.
 };
 
-enum class paint { plain, title, good, bad, dim };
+enum class paint { plain, title, good, warning, bad, dim };
 
 struct cell {
   std::string text;

@@ -42,6 +42,9 @@ struct subject {
   face::outside system;
 
   // A hidden peer becomes a member by saying that it is a remora node. Only this node's VM need not.
+  bool reaches(std::string const& peer) const {
+    return node.name() == std::string_view(peer) || node.connected(peer) || hosts.gateway.vm_sees(peer);
+  }
   bool is_remora(node::peer_figures const& peer) const {
     return peer.remora || (peer.hidden && node.is_member(peer.name) && peer.name != hosts.gateway.vm());
   }

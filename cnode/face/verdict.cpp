@@ -1,6 +1,7 @@
 #include "face/verdict.hpp"
 
 #include "base/node_name.hpp"
+#include "face/absences.hpp"
 #include "face/counted_nodes.hpp"
 #include "face/entity_verdict.hpp"
 #include "face/limits.hpp"
@@ -9,6 +10,7 @@
 #include "face/services.hpp"
 #include "raft/lease_client.hpp"
 #include "raft/types.hpp"
+#include "swim/losses.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -26,7 +28,6 @@ namespace {
 
 constexpr auto time_to_settle = std::chrono::seconds(3); // A node that has just joined is still connecting.
 constexpr auto shards_placed_within = std::chrono::seconds(5);
-constexpr auto death_reported_for = std::chrono::minutes(10); // Membership remembers it for a day.
 constexpr double limit_ratio_max = 0.8;
 constexpr std::size_t named_max = 3;
 constexpr std::size_t reasons_named_max = 5;
@@ -79,10 +80,6 @@ public:
 private:
   void add(problem_kind kind, std::string text, std::string_view todo = {}) {
     found_.push_back({kind, std::move(text), std::string(todo)});
-  }
-  bool reaches(std::string const& node) const {
-    return subject_.node.name() == std::string_view(node) || subject_.node.connected(node) ||
-           hosts_.gateway.vm_sees(node);
   }
 
   void check_start() {
@@ -156,8 +153,7 @@ private:
   }
 
   void check_vm() {
-    constexpr std::string_view todo =
-        "the VM is paused, swapped out or short of CPU time; resume or restart it";
+    auto const todo = find_reason("hangs")->todo;
     auto const& app = hosts_.application;
     if (auto const vm = app.vm(); vm && app.silent())
       add(problem_kind::vm, fmt::format("its application's VM, {}, does not answer", *vm), todo);
@@ -201,7 +197,7 @@ private:
     // A hidden node takes no part in `global`, so only a VM that its own does not see can have other holders.
     bool splits_names = !subject_.node.options().hidden;
     for (auto const& one : members_) {
-      if (one.status != swim::status::alive || one.for_so_long < time_to_settle || reaches(one.node))
+      if (one.status != swim::status::alive || one.for_so_long < time_to_settle || subject_.reaches(one.node))
         continue;
       if (!needs_link_to(one)) continue;
       missing[own_name].insert(one.node);
@@ -240,16 +236,25 @@ private:
   void check_listed_nodes() {
     if (hosts_.application.hangs()) return;
     std::map<std::string_view, node_names> by_reason;
+    node_names stopped;
     for (auto const& one : discovery_.nodes) {
       auto const& link = one.companion ? one.companion : one.app;
       if (!link || link->up || counted_.has_just_stopped(one)) continue;
       if (has_dialled_vm(one, *link)) continue;
       if (one.is_newcomer && link->reason.empty()) continue; // Its first dial has no outcome yet.
+      if (auto const known = explain_link(subject_, one.node, link->reason)) {
+        bool const is_due = subject_.node.now() - known->since >= swim::losses::written_off_after;
+        if (known->cause == swim::condition::stopped && is_due) stopped.push_back(one.node);
+        continue;
+      }
       bool const has_room = find_reason(link->reason) != nullptr || by_reason.size() < reasons_named_max ||
                             by_reason.contains(link->reason);
       auto const reason = link->reason.empty() ? std::string_view("not tried yet") : link->reason;
       by_reason[has_room ? reason : "other reasons"].push_back(one.node);
     }
+    if (!stopped.empty())
+      found_.push_back({problem_kind::discovery, are(stopped) + " still listed after an orderly stop",
+                        "start it again, or remove it from the discovery source", true});
     for (auto const& [reason, nodes] : by_reason) {
       auto const* const known = find_reason(reason);
       auto todo = known != nullptr ? known->todo : std::string_view();
@@ -262,18 +267,13 @@ private:
   }
 
   void check_members() {
-    node_names dead;
+    for (auto& one : judge_absent_nodes(subject_, find_absent_nodes(subject_, members_, counted_)))
+      found_.push_back(std::move(one));
     node_names suspect;
-    for (auto const& one : members_) {
-      // A node that is still connected hangs, and holds up `global` whether it counts or not.
-      bool const is_connected = reaches(one.node);
-      if (!is_connected && !counted_.counts(one)) continue;
-      if (one.status == swim::status::suspect) suspect.push_back(one.node);
-      if (one.status == swim::status::dead && (one.for_so_long < death_reported_for || is_connected))
-        dead.push_back(one.node);
-    }
-    if (!dead.empty())
-      add(problem_kind::member, are(dead) + " dead", "it crashed, hangs or cannot be reached");
+    for (auto const& one : members_)
+      if (one.status == swim::status::suspect && !hosts_.absences.find(one.node) &&
+          (subject_.reaches(one.node) || counted_.counts(one)))
+        suspect.push_back(one.node);
     if (!suspect.empty())
       add(problem_kind::member, are(suspect) + " suspect",
           "it missed a probe, and is declared dead unless it answers soon");
@@ -336,7 +336,7 @@ private:
     for (auto const& voter : status.config.voters) {
       if (raft::has_lease(options) || (options.cluster_size > 0 && status.leader.empty())) break;
       auto const member = hosts_.membership.find(voter.node);
-      if (!reaches(voter.node) || (member && member->status == swim::status::dead))
+      if (!subject_.reaches(voter.node) || (member && member->status == swim::status::dead))
         lost.push_back(voter.node);
     }
     if (!lost.empty())
@@ -443,8 +443,14 @@ etf::term problems_term(std::vector<problem> const& all) {
                       .add("text", one.text)
                       .add("todo", one.todo)
                       .add("blocks_readiness", one.blocks_readiness())
+                      .add("is_warning", one.is_warning)
                       .take());
   return etf::make(out);
+}
+
+std::vector<problem> without_warnings(std::vector<problem> all) {
+  std::erase_if(all, [](problem const& one) { return one.is_warning; });
+  return all;
 }
 
 std::string name_a_few(std::vector<std::string> const& names) {

@@ -51,6 +51,7 @@ struct problem {
   problem_kind kind;
   std::string text; // It names a few nodes and counts the rest, so the list stays short in any cluster.
   std::string todo{};
+  bool is_warning = false; // It is shown, but fails no probe and no `doctor`.
 
   bool blocks_readiness() const { return kind <= problem_kind::vm; }
 };
@@ -63,7 +64,10 @@ std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::k
 // Whether the VM is named by an IPv6 address, but uses IPv4.
 bool vm_lacks_ipv6(subject const& s);
 
-etf::term problems_term(std::vector<problem> const& all); // [#{kind, text, todo, blocks_readiness}]
+etf::term
+problems_term(std::vector<problem> const& all); // [#{kind, text, todo, blocks_readiness, is_warning}]
+// Probes and other nodes get only these.
+std::vector<problem> without_warnings(std::vector<problem> all);
 
 // "a, b, c and 7 more".
 std::string name_a_few(std::vector<std::string> const& names);

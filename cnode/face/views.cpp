@@ -124,7 +124,7 @@ void install(subject const& s) {
   f.add("remora", "view", [shared] { return own_view(*shared); });
   f.add("remora", "why_not_ready",
         [shared](std::uint64_t quorum_of) { return why_not_ready(*shared, quorum_of); });
-  f.add("remora", "problems", [shared] { return problems_term(find_problems(*shared)); });
+  f.add("remora", "problems", [shared] { return problems_term(without_warnings(find_problems(*shared))); });
   f.add("remora", "views", 0,
         [shared](node::self me, etf::term) { return collect_views(me, *shared, true); });
   f.add("remora", "confirmed_views", 0,

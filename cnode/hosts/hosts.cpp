@@ -180,6 +180,8 @@ all install(node::core& node, begin const& now) {
           .scopes = scopes,
           .gateway = hosts::gateway(node)};
   out.shards = hosts::shards(node, election, scopes, out.discoverer);
+  out.absences = hosts::absences(node, out.application, out.gateway);
+  out.membership.set_absences(out.absences);
   out.groups.set_gateway(out.gateway);
   out.discoverer.set_gateway(out.gateway);
   out.scopes.set_gateway(out.gateway);

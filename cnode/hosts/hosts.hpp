@@ -2,6 +2,7 @@
 // may hang, the death of a member starts an election, and the first members are the first voters.
 #pragma once
 
+#include "hosts/absences.hpp"
 #include "hosts/application.hpp"
 #include "hosts/discovery.hpp"
 #include "hosts/drainer.hpp"
@@ -40,6 +41,7 @@ struct all {
   hosts::scopes scopes;              // native ones; none until they are started
   hosts::gateway gateway;            // It rests unless this is a hidden companion.
   hosts::shards shards{};            // It starts with the election.
+  hosts::absences absences{};        // It knows why other nodes are not there.
   // The node had joined its cluster when another one came. What it then has to exchange is the newcomer's start, not its own.
   std::shared_ptr<bool> has_joined = std::make_shared<bool>(false);
 };

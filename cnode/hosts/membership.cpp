@@ -2,6 +2,7 @@
 
 #include "etf/builder.hpp"
 #include "hosts/core_host.hpp"
+#include "hosts/membership_lines.hpp"
 #include "hosts/peer_host.hpp"
 #include "swim/losses.hpp"
 
@@ -34,6 +35,7 @@ struct membership::shared : peer_host {
           envelope(std::move(keys), boot_id, self.node) {}
     swim::envelope envelope;
     swim::losses losses{};
+    membership_lines lines{};
     std::string datagram{};
     bool told_refused = false; // that somebody has another key
     bool told_version = false; // that somebody speaks another version
@@ -41,6 +43,7 @@ struct membership::shared : peer_host {
 
   std::optional<hosts::names> names{};
   std::optional<gateway> way{};
+  std::optional<hosts::absences> absences{};
   std::set<std::string> behind_vm{}; // The core takes these VMs for peers.
   membership_outside outside{};
   membership_settings defaults{};
@@ -261,49 +264,9 @@ void membership::shared::disconnect(std::string const& expelled) {
   node().disconnect(expelled, "expelled");
 }
 
-std::string sentence_of(swim::member_changed const& c) {
-  auto const member = (c.member.kind == swim::kind::beam ? "the VM " : "") + c.member.node;
-  auto const witness = c.by.empty() ? "" : ", as reported by " + c.by;
-  switch (c.what) {
-  case swim::change::joined: return member + " joined the cluster";
-  case swim::change::suspected: return member + " is suspect" + witness;
-  case swim::change::cleared: return member + " is no longer suspect";
-  case swim::change::died: return member + " is dead" + witness;
-  case swim::change::left: return member + " left the cluster";
-  case swim::change::updated: return member + " has a new address or metadata";
-  case swim::change::forgotten: break;
-  }
-  return member + " was removed from the member list";
-}
-
-node::notice line_of(swim::news const& n) {
-  node::notice out{.level = "debug", .text = swim::describe(n), .event = "membership"};
-  if (auto const* const c = std::get_if<swim::member_changed>(&n)) {
-    bool const bad = c->what == swim::change::died;
-    bool const quiet = c->what == swim::change::updated || c->what == swim::change::forgotten;
-    out.level = bad ? "warning" : quiet ? "debug" : "info";
-    out.text = sentence_of(*c);
-    out.event = fmt::format("member_{}", swim::name_of(c->what));
-    out.fields = {{"peer", c->member.node}};
-    if (!c->by.empty()) out.fields.emplace_back("by", c->by);
-  }
-  if (auto const* const leader = std::get_if<swim::leader_changed>(&n))
-    out.text = leader->node + " is the live member with the greatest name";
-  if (auto const* const heard = std::get_if<swim::event_heard>(&n))
-    out.text =
-        fmt::format("{} sent the event {}, with {} bytes", heard->from, heard->name, heard->payload.size());
-  if (std::holds_alternative<swim::limit_reached>(n)) out.level = "warning";
-  if (auto const* const c = std::get_if<swim::name_clash>(&n)) {
-    out.level = "warning";
-    out.event = "name_clash";
-    out.fields = {{"peer", c->node}, {"one", c->one}, {"other", c->other}};
-  }
-  return out;
-}
-
 void membership::shared::perform(swim::tell const& e) {
   if (auto const* const c = std::get_if<swim::member_changed>(&e.news)) now->losses.handle(*c, node().now());
-  node().tell(line_of(e.news));
+  node().tell(now->lines.of(e.news, absences));
   news.tell(e.news);
 }
 
@@ -319,6 +282,7 @@ void membership::set_gateway(gateway const& way) {
       all->follow_vm(c.node, c.reason);
   });
 }
+void membership::set_absences(absences const& known) { all_->absences = known; }
 void membership::set_outside(membership_outside outside) { all_->outside = std::move(outside); }
 void membership::set_defaults(membership_settings s) { all_->defaults = std::move(s); }
 membership_settings const& membership::defaults() const { return all_->defaults; }

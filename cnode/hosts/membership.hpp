@@ -26,6 +26,8 @@
 
 namespace remora::hosts {
 
+class absences;
+
 struct membership_settings {
   swim::options core{};
   std::uint16_t port = 0; // of datagrams; 0: the number of the distribution's port
@@ -63,6 +65,7 @@ public:
   explicit membership(node::core& node);
   void set_names(names n); // they hear before a link is ended on purpose
   void set_gateway(gateway const& way);
+  void set_absences(absences const& known); // They give the cause of a death in the log.
   void set_outside(membership_outside outside);
   void set_defaults(membership_settings s); // what the command line says, for whoever starts it
   membership_settings const& defaults() const;

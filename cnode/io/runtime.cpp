@@ -274,6 +274,10 @@ void runtime::install() {
   if (auto const& names = parts_->installed->names)
     names->sync_before_requests([&p = *parts_] { return p.expects_first_peers(); });
   parts_->look_up_for_discovery();
+  if (parts_->options.epmd)
+    parts_->installed->absences.set_epmd([&p = *parts_](std::string const& node) {
+      if (!p.leaving) io::asio::co_spawn(p.context, p.look_for_lost_node(node), io::rethrow);
+    });
   parts_->serve_membership();
   parts_->serve_election();
   functions().mark_built_in();
@@ -709,6 +713,8 @@ void runtime::parts::close_down() {
   if (started) {
     core.wake(io::now());
     flush_senders(nullptr);
+    installed->absences.announce_end(result.status == run_status::left ? swim::condition::stopped
+                                                                       : swim::condition::crashed);
     installed->election.stop(); // their last words, before their processes end
     installed->membership.stop();
     installed->scopes.stop_all();

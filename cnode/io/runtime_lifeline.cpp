@@ -62,7 +62,10 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
     if (ec || !read_what_is_there()) break;
     enter([] {}); // what it said may have begun something
   }
-  tell({io::level::notice, "leaving", "the lifeline ended", {}});
+  tell({io::level::notice,
+        "leaving",
+        "this node stops, because the process that started it has ended or closed its standard input",
+        {}});
   // A VM that has ended has closed its connection, too, a moment before or after. Then its processes are gone, and what they held
   // is free: a name that one of them had won would be so only after its lease.
   auto const has_owner = [this] {
@@ -75,6 +78,7 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
     pause.expires_after(std::chrono::milliseconds(1));
     (void)co_await pause.async_wait(io::as_result);
   }
+  if (!vm_stays) enter([this] { installed->absences.lifeline_ended(); });
   if (!vm_stays && !has_owner()) {
     enter([this] {
       installed->shards.app_ended();
@@ -128,6 +132,7 @@ void runtime::parts::hear_line(std::string line) {
     // Others may introduce it to us first. Whose its challenge is only it can say, and our attempt would take the place of its own.
     core.leave_dialling_to(etf::atom(rest));
     installed->application.expect();
+    installed->absences.rely_on_lifeline();
     known = true;
   } else if (word == "port-pid") {
     if (rest == std::to_string(::getpid())) vm_spawner = ::getppid();

@@ -82,6 +82,7 @@ struct runtime::parts {
   void begin(std::uint32_t creation);
   void serve_owner();
   io::asio::awaitable<void> look_at_own_host();
+  io::asio::awaitable<void> look_for_lost_node(std::string node);
   void drain();
   io::asio::awaitable<void> outlast_vm();
   void watch_signals();

@@ -265,6 +265,21 @@ io::asio::awaitable<hosts::host_listing> runtime::parts::list_host(std::string h
   co_return out;
 }
 
+// It only asks epmd, because a dial would undo a disconnection that was meant.
+io::asio::awaitable<void> runtime::parts::look_for_lost_node(std::string node) {
+  using namespace io::asio::experimental::awaitable_operators;
+  constexpr auto epmd_notices_within = std::chrono::milliseconds(300);
+  io::asio::steady_timer timer(context, epmd_notices_within);
+  (void)co_await timer.async_wait(io::as_result);
+  if (leaving || core.connected(node)) co_return;
+  timer.expires_after(host_listing_time);
+  auto lookup = io::lookup(node, options.epmd_port, dns());
+  auto const first = co_await (std::move(lookup) || timer.async_wait(io::as_result));
+  auto const* const found = std::get_if<io::lookup_result>(&first);
+  if (found != nullptr && found->word == "not_registered" && !leaving)
+    enter([&] { installed->absences.is_not_registered(node); });
+}
+
 io::asio::awaitable<void> runtime::parts::list_host_in_time(std::string host,
                                                             std::function<void(hosts::host_listing)> done) {
   using namespace io::asio::experimental::awaitable_operators;

@@ -433,7 +433,7 @@ leaves_with_lifeline(Config) ->
     {line, <<"{\"event\":\"ready\"", _/binary>>} = remora_ct:await_line(Shell, 5_000),
     "" = os:cmd(": >'" ++ Pipe ++ "'"), % the cat has read all
     ?assertEqual({line, <<"status 0">>}, remora_ct:await_line(Shell, 5_000)),
-    match(remora_ct:log_lines(Shell), "lifeline ended"),
+    match(remora_ct:log_lines(Shell), "closed its standard input"),
     gone(Config, list_to_atom(Name)),
     remora_ct:stop(Shell).
 
@@ -462,7 +462,7 @@ reads_again(Config) ->
 no_lifeline_to_watch(Config) ->
     [begin
          {0, _, Lines} = shell(Config, "\"$0\" run --name x@127.0.0.1 --lifeline stdin " ++ Redirection),
-         match(Lines, "lifeline ended")
+         match(Lines, "closed its standard input")
      end || Redirection <- ["</dev/null", "<&-"]],
     {2, [], Unknown} = client(Config, ["run", "--name", "x@127.0.0.1", "--lifeline", "parent"]),
     match(Unknown, "there is: stdin").

@@ -20,7 +20,7 @@
 -export([nut/1, nut_kind/0, peer/2, peers/1, epmd_port/1, cookie/1, opts/1, seed/0]).
 %% real things
 -export([start_epmd/1, start_epmd/2, start_peer/1, start_remora/1, start_ready/4, start_program/4, start_guarded/4,
-         await_line/2, stop/1, kill/1, freeze/1, thaw/1,
+         await_line/2, stop/1, kill/1, freeze/1, thaw/1, signal/2,
          terminate/1, leaves_at_once/1, interrupt/1, close_stdin/1, give/3, await_exit/2, alive/1]).
 -export([apply_term/3, apply_sent/1, take_modules/1, otp_root/1, tmp_path/1, outside/2]).
 -export([rcall/4, rcall/5, run/2, run/3, load/2, log_lines/1, connect/2]).

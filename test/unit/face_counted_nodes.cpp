@@ -71,6 +71,12 @@ public:
     pass(100ms);
     kill(machine);
   }
+  // The machine a gets the reports that the companion would send.
+  void end(std::string const& machine, swim::condition how) {
+    own().absences.hear(companion_of(machine), vm_of(machine), how);
+    own().absences.hear(companion_of(machine), companion_of(machine), swim::condition::stopped);
+    stop_without_drain(machine);
+  }
   // The machines of this side keep their connections to each other.
   void partition(std::set<std::string> const& side) {
     for (auto const& name : side) {
@@ -109,7 +115,7 @@ public:
   bool stays_unready(base::duration time) { return pass(time, false); }
   lines problems() {
     lines out;
-    for (auto const& one : find_problems()) out.push_back(one.text);
+    for (auto const& one : find_problems()) out.push_back((one.is_warning ? "warning: " : "") + one.text);
     return out;
   }
   lines counted() {
@@ -201,6 +207,20 @@ TEST_CASE("counted nodes: visitors that have gone are members, but no problem") 
   CHECK(c.own().membership.count(swim::status::dead) == 7);
   CHECK(c.problems().empty());
   CHECK(c.counted() == three_machines());
+}
+
+TEST_CASE("counted nodes: a crash is a warning until the node returns, or for ten minutes") {
+  cluster c({"a", "b", "c", "d"});
+  c.end("b", swim::condition::crashed);
+  c.end("c", swim::condition::crashed);
+  c.end("d", swim::condition::stopped);
+  CHECK(c.pass(5s));
+  CHECK(c.problems() == lines{"warning: app@b, app@c crashed"});
+  c.start("b");
+  CHECK(c.pass(9min));
+  CHECK(c.problems() == lines{"warning: app@c crashed"});
+  CHECK(c.pass(1min));
+  CHECK(c.problems().empty());
 }
 
 TEST_CASE("counted nodes: plain nodes count while they are listed") {

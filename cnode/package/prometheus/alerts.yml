@@ -107,7 +107,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a certificate in the chain of {{ $labels.instance }} has less than 14 days left"
-          description: "`remora status` names it. After its end no node can connect, and no application can start."
+          description: "`remora status` names it. After its end, nodes that verify it cannot connect, and their applications cannot start."
       - alert: RemoraLimitNear
         expr: remora_limit_used_ratio > 0.8
         for: 5m

@@ -159,4 +159,4 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "a certificate in the chain of a has less than 14 days left"
-              description: "`remora status` names it. After its end no node can connect, and no application can start."
+              description: "`remora status` names it. After its end, nodes that verify it cannot connect, and their applications cannot start."

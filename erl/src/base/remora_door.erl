@@ -24,7 +24,7 @@
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
--export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_troubles/2]).
+-export([condition/2, abandon/2, singleton_problem/2, gateway/1, shards/6, entity_troubles/2]).
 -export([entity_starts/3, scope_progress/2, has_caught_up/1, ask_for_lease/1]).
 
 -type request() :: term().
@@ -358,6 +358,9 @@ singleton_problem(Name, Why) -> {singleton_problem, Name, Why}.
 -spec app(here | {here, [challenges | certificates | name_lease]} | {ours | theirs, non_neg_integer()}
           | {verdict, non_neg_integer(), ok | binary()} | beat | resumed) -> request().
 app(What) -> {app, What}.
+
+-spec condition(Vm :: node(), stopped | crashed) -> request().
+condition(Vm, Condition) -> {condition, Vm, Condition}.
 
 -spec start_service(remora_service_options:service(), map()) -> request().
 start_service(Service, Options) ->

@@ -5,8 +5,7 @@
 %%%
 %%%   remora   is the last to stop in remora's own tree. It waits only for a moment, because that
 %%%            stop may be the first half of a restart.
-%%%   vm       is a child of `kernel_sup'. OTP stops that after all other applications, and its
-%%%            newest children before the connections and the logger.
+%%%   vm       stops with the VM (remora_kernel_child).
 %%% @private
 -module(remora_linger).
 -behaviour(gen_server).
@@ -26,16 +25,8 @@ start_link(Server) ->
     ok = await_vm_stop(Server),
     gen_server:start_link(?MODULE, {remora, Server}, []).
 
-%% @doc It adds one child for each net_kernel, because a later one would be stopped first.
 -spec await_vm_stop(Server :: pid()) -> ok.
-await_vm_stop(Server) ->
-    Child = #{id => {?MODULE, Server, whereis(net_kernel)},
-              start => {gen_server, start_link, [?MODULE, {vm, Server}, []]},
-              restart => temporary, shutdown => ?LIMIT_MS + ?REPORT_MS, modules => [?MODULE]},
-    try supervisor:start_child(kernel_sup, Child) of
-        _ -> ok
-    catch exit:{_, {gen_server, call, _}} -> ok % It has stopped already.
-    end.
+await_vm_stop(Server) -> remora_kernel_child:start(?MODULE, {vm, Server}, ?LIMIT_MS + ?REPORT_MS).
 
 %% @doc Waits after an explicit stop of remora, whose caller may halt the VM next.
 -spec flush(Server :: atom()) -> ok.

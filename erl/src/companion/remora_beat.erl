@@ -102,6 +102,9 @@ handle_info(beat, #state{fired_at = Before} = State) ->
     #state{fired_at = Now} = Next = say(note_hang(State)),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
     {noreply, count_silence(Now - Before, note_progress(Before, Next))};
+handle_info({condition, _Vm, _Condition} = Report, State) -> % Another VM ends (remora_vm_end).
+    ok = remora_door:tell(Report),
+    {noreply, State};
 handle_info({answered, _Answer}, State) -> {noreply, heard(State)};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
 handle_info({nodedown, Companion}, #state{companion = Companion} = State) ->

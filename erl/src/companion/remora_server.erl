@@ -245,6 +245,7 @@ open(Node, Creation, IsHidden, Deadline, #state{line = Line} = State) ->
 %% of a lease would then wait for a second behind a burst of other answers.
 greet(Node) ->
     _ = net_kernel:setopts(Node, [{buffer, ?READ_BYTES}]),
+    ok = remora_vm_end:watch(Node),
     remora_beat:greet(Node).
 
 %% A scope asks only the companions that are connected, so the replay waits for those connections, a while.

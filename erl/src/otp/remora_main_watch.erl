@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_main_watch).
 
--export([start/1, stop/0, is_supervisor/1]).
+-export([start/1, stop/0, is_supervisor/1, has_failed/0]).
 -export([init/2, report/3]).
 
 -type activity() :: idle | {child_exited, Reason :: term()} | busy.
@@ -16,6 +16,7 @@
 -spec start(Parent :: pid() | none) -> ok.
 start(Parent) ->
     ok = stop(),
+    _ = persistent_term:erase({?MODULE, has_failed}),
     case top_supervisor(Parent) of
         {Top, Main} -> true = register(?MODULE, spawn(?MODULE, init, [Top, Main])), ok;
         none -> ok
@@ -59,6 +60,14 @@ ancestry(Pid) ->
 
 -spec is_supervisor(pid()) -> boolean().
 is_supervisor(Pid) -> element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor.
+
+%% @doc Whether the top supervisor has given up, or `main' has crashed. `init' does not show the
+%% exit status with which the VM stops.
+-spec has_failed() -> boolean().
+has_failed() -> persistent_term:get({?MODULE, has_failed}, false).
+
+-spec note_failure() -> ok.
+note_failure() -> persistent_term:put({?MODULE, has_failed}, true).
 
 -spec init(Top :: pid(), Main :: pid()) -> ok.
 init(Top, Main) ->
@@ -104,6 +113,9 @@ has_significant_child(Top) ->
 await_exit(Top, Activity) ->
     receive
         {'DOWN', _, process, Top, _} -> Activity;
+        {'DOWN', _, process, _Main, Reason} when Reason =/= normal, Reason =/= shutdown ->
+            ok = note_failure(),
+            idle;
         {child_exited, _} = Next -> await_exit(Top, Next);
         Next when Next =:= idle; Next =:= busy -> await_exit(Top, Next)
     end.
@@ -121,6 +133,7 @@ stop_vm_with(Main) ->
     receive
         {'DOWN', _, process, Main, shutdown} ->
             remora_log:own(error, "the top supervisor has given up, so this VM stops", []),
+            ok = note_failure(),
             init:stop(1);
         {'DOWN', _, process, Main, _} ->
             ok

@@ -1,0 +1,48 @@
+// Tells the other members the condition of this node and its VM, and keeps theirs (swim/absences.hpp). It
+// needs no membership. The reports are casts of {condition, Node, Condition} to the control API.
+#pragma once
+
+#include "hosts/application.hpp"
+#include "hosts/gateway.hpp"
+#include "node/core.hpp"
+#include "swim/absences.hpp"
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace remora::hosts {
+
+class absences {
+public:
+  absences() = default;
+  absences(node::core& node, application app, gateway const& way);
+
+  // `ask` has the node's epmd asked, and calls is_not_registered() if that does not know the node.
+  void set_epmd(std::function<void(std::string const& node)> ask) const;
+  void is_not_registered(std::string const& node) const;
+
+  // A member reports on itself or its VM. This node's own VM passes on what VMs say of their end.
+  void hear(std::string const& speaker, std::string const& node, swim::condition is) const;
+
+  // The VM holds this node's standard input. Otherwise a closed connection has to stand for its end.
+  void rely_on_lifeline() const;
+  void lifeline_ended() const;                 // That is a crash, unless the VM has reported a stop.
+  void announce_end(swim::condition is) const; // This node closes its connections next.
+
+  std::optional<swim::absence> find(std::string_view node) const;
+  std::vector<swim::absence> all() const;
+
+private:
+  struct shared;
+  std::shared_ptr<shared> all_;
+};
+
+// The log, the problems and the dashboard all use this sentence. `nodes` names `count` nodes.
+std::string describe_condition(std::string_view nodes, swim::condition is, std::size_t count = 1);
+
+} // namespace remora::hosts
