@@ -176,7 +176,7 @@ set(costs service_health 35 shim_singleton 190 entity_cluster 220 entity 50 enti
   shim_discovery 45 discovery 45 tls 60 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
   companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 20 broadcast_stop 45
-  dashboard 55 stalls 80 native_restart 45 lifetime 30 replacement 70 name_rounds 40 absence 45)
+  dashboard 65 stalls 80 native_restart 45 lifetime 30 replacement 70 name_rounds 40 absence 45)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.

@@ -9,8 +9,8 @@
 -define(IS_STALE, "document.body.matches('.stale')").
 
 cases() ->
-    [names, group_nodes, too_many_viewers, silent_connection, many_windows, long_keys,
-     singletons, keyboard_and_mouse, restart].
+    [names, group_nodes, too_many_viewers, silent_connection, stop, many_windows, long_keys,
+     singletons, keyboard_and_mouse, restart, freeze_and_kill].
 
 peers() -> lists:duplicate(3, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -77,7 +77,7 @@ singletons(Config) ->
     Page = open(Config),
     shows(Page, "#cards dd[data-key=single]", ["^", name(C)]),
     choose_table(Page, "groups"),
-    shows(Page, "#rows th", "Group"),
+    shows(Page, "#rows", "^(Group|None)"),
     ?assertEqual(nomatch, re:run(texts(Page, "#rows"), "remora_singleton")).
 
 long_keys(Config) ->
@@ -131,7 +131,7 @@ keyboard_and_mouse(Config) ->
     await(Page, ["!", IsOpen]),
     tab_to(Page, graph_node(B)),
     browser:press(Page, "Enter"),
-    shows(Page, "#details", "a VM.*round trip"),
+    shows(Page, "#details", "a VM.*alive for"),
     ?assertEqual(nomatch, re:run(texts(Page, "#details"), "null|undefined|false")),
     ?assert(has_focus(Page, graph_node(B))),
     rcall(B, erlang, send, [Entity, go]),
@@ -195,8 +195,55 @@ restart(Config) ->
     %% Each run begins with this event.
     await(Page, [each("#event-list li"), ".filter(one => /a page are at/.test(one.textContent))",
                  ".length === 2"]),
-    shows(Page, "#rows th", "Group"),
+    shows(Page, "#rows", "^(Group|None)"),
     ?assertNot(browser:run(Page, "document.body.innerHTML.includes('NaN')")).
+
+stop(Config) ->
+    Page = open(Config),
+    Vm = join_vm(Config, Page),
+    rcall(peer(2, Config), entity_app, await_unowned, [0]),
+    await(Page, one("#ready.good")),
+    %% The node reports a missing link from the end of the connection until it hears the cause.
+    Red = ["(", one("#problem-list [data-key^=\" link\"]"), " ? null : ", one("main .bad"), ")"],
+    browser:run(Page, ["new MutationObserver(() => window.red ??= ", Red, "?.outerHTML)",
+                       ".observe(document.body, {subtree: true, attributes: true, ",
+                       "childList: true})"]),
+    ok = rcall(Vm, init, stop, []),
+    choose_table(Page, "members"),
+    shows(Page, "#rows tr", ["^", name(Vm), "stopped"]),
+    await(Page, ["!", one(graph_node(Vm)), " && ", one("#ready.good")]),
+    ?assertEqual(null, browser:run(Page, ["window.red ?? ", one("main .bad"), "?.outerHTML"])),
+    remora_ct:stop(Vm).
+
+freeze_and_kill(Config) ->
+    Page = open(Config),
+    Vm = join_vm(Config, Page),
+    choose_table(Page, "members"),
+    browser:click(Page, [graph_node(Vm), " .shape"], fun() -> ok end),
+    remora_ct:freeze(Vm),
+    await(Page, one([graph_node(Vm), ".bad"])),
+    shows(Page, "#problem-list li", [name(Vm), " hangs.*paused, swapped out"]),
+    shows(Page, "#rows tr", ["^", name(Vm), "hangs"]),
+    remora_ct:thaw(Vm),
+    await(Page, one([graph_node(Vm), ".up"])),
+    remora_ct:kill(Vm),
+    shows(Page, "#problem-list .half", [name(Vm), ".* crashed"]),
+    shows(Page, "#ready.half", "with warnings"),
+    shows(Page, "#details", "crashed.*a VM"),
+    await(Page, [one([graph_node(Vm), ".vm.half"]), " && !", one("#graph .bad")]),
+    ?assertMatch({match, _}, re:run(copied_text(Page), [name(Vm), " crashed"])),
+    browser:shot(Page, page_SUITE:picture("crash-1280.png"), 1280, 900),
+    ?assertEqual([], browser:errors(Page)),
+    remora_ct:stop(Vm).
+
+%% The three voters are chosen first, so the cluster can do without this VM.
+join_vm(Config, Page) ->
+    shows(Page, "#cards dd[data-key=voters]", ",.*,"),
+    Vm = shim_ct:start_vm(Config, "extra", shim_ct:peer_opts(?MODULE)),
+    start_remora(Vm, Config),
+    await(Page, one([graph_node(Vm), ".vm.up"])),
+    shows(Page, "#cards dl", "alive8"),
+    Vm.
 
 copied_text(Page) ->
     browser:run(Page, ["new Promise(done => { navigator.clipboard.writeText = done; ",

@@ -62,7 +62,7 @@ omits_a_visitor_that_has_gone(Config) ->
     Shows = fun(Figure) -> ["/", Figure, "/.test(document.body?.textContent) && "] end,
     browser:await(Page, [Shows("alive2"), IsDrawn], ?WAIT),
     ok = remora_ct:kill(Visitor),
-    browser:await(Page, [Shows("dead1"), "!", IsDrawn], ?WAIT),
+    browser:await(Page, [Shows("dead0left1"), "!", IsDrawn], ?WAIT),
     browser:await(Page, "document.getElementById('problems').hidden", ?WAIT),
     browser:close(Page),
     ?assertEqual(0, remora_ct:stop(Node)).
@@ -79,6 +79,7 @@ shows_a_cut(Config) ->
     discovery_parts:cut(Hosts, 3),
     Seen = browser:await(Page, Is(["suspect", "gone"]), ?WAIT),
     ct:pal("a host is cut off: seen after ~b ms", [Seen]),
+    browser:await(Page, [Is(["bad"]), " && document.querySelector('#problem-list .bad') && !document.querySelector('#ready.good')"], ?WAIT),
     discovery_parts:heal(Hosts, 3),
     browser:await(Page, Is(["up"]), ?WAIT),
     ?assertEqual([], browser:errors(Page)),

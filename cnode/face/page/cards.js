@@ -43,8 +43,8 @@ export function show_cards() {
     card('Members', [
       ['alive', r.membership.alive],
       ['suspect', r.membership.suspect],
-      ['dead', r.membership.dead],
-      ['left', r.membership.left],
+      ['dead', r.membership.dead - r.membership.departed],
+      ['left', r.membership.left + r.membership.departed],
       ['health', r.membership.multiplier === 1 ? 'well' : `hears late (${r.membership.multiplier})`],
     ]);
   if (r.discovery)

@@ -32,7 +32,7 @@ function find_nodes() {
   for (const peer of peers())
     if (peer.state === 'up') node(peer.node);
     else if (unconnected.length <= unconnected_shown) node(peer.node, { status: 'gone' });
-  for (const member of members().filter(one => one.counts && one.status !== 'left'))
+  for (const member of members().filter(one => one.counts && one.status !== 'left' && !one.has_departed))
     node(member.node, { status: { alive: 'up', suspect: 'suspect', dead: 'gone' }[member.status] });
   for (const [i, one] of unconnected.entries())
     if (i < unconnected_shown || nodes.has(one.node)) node(one.node, { status: 'gone', reason: one.companion.reason });

@@ -3,7 +3,7 @@ import { by, patch } from './dom.js';
 import { sentence } from './format.js';
 import { ask, paced } from './http.js';
 import { list_peers } from './peers.js';
-import { list, state } from './state.js';
+import { absences, list, members, state } from './state.js';
 import { note, table_of } from './widgets.js';
 
 const page_rows = 50;
@@ -21,16 +21,22 @@ function show_page({ error, columns, rows, numbers, found = 0 }, hint = 'None.')
   by('next').setAttribute('aria-disabled', end >= found);
 }
 
+// Membership calls a VM dead even if it has stopped gracefully.
+function with_cause([node, status, ...rest]) {
+  const has_departed = members().some(one => one.node === node && one.has_departed);
+  return [node, absences().find(one => one.node === node)?.cause ?? (has_departed ? 'left' : status), ...rest];
+}
+
 async function load() {
   const asked = query;
   const { of, find, from } = asked;
-  if (of === 'peers' && !state.report) return;
+  if (!state.report) return;
   const page = of === 'peers' ? list_peers(find, from, from + page_rows) : await ask('list', asked);
   if (asked !== query) return;
   // The table has shrunk, so its last page takes the place of this one.
   if (from > 0 && from >= page.found)
     return change({ from: Math.max(0, Math.ceil(page.found / page_rows) - 1) * page_rows });
-  show_page(page);
+  show_page(of === 'members' ? { ...page, rows: list(page.rows).map(with_cause) } : page);
 }
 
 function change(fields) {
