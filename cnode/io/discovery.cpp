@@ -99,7 +99,7 @@ discovery::answer text_of(discovery::read_file const& q, std::size_t bytes_max) 
   return failed(problem.what == kind::missing     ? cause::no_file
                 : problem.what == kind::too_large ? cause::too_large
                                                   : cause::bad_file,
-                problem.why);
+                problem.cause.empty() ? problem.why : problem.cause); // The source names the path.
 }
 
 } // namespace

@@ -16,6 +16,7 @@ struct file_problem {
   enum class kind : std::uint8_t { missing, unreadable, too_large, refused };
   kind what = kind::missing;
   std::string why; // a sentence
+  std::string cause{}; // This is the system's reason alone, if the file could not be read.
 };
 
 struct reading {

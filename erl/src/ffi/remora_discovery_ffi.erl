@@ -126,17 +126,10 @@ discovery_error(Source, Cause, Text) ->
     case family(Kind) of
         dns -> {dns_failed, lookup_error(Cause, Text)};
         epmd -> {epmd_failed, epmd_error(Cause, What, Text)};
-        file -> {file_failed, What, without_path(What, Text)};
+        file -> {file_failed, What, Text};
         kubernetes -> {kubernetes_failed, {kubernetes_error(Cause), Text}};
         multicast -> {multicast_failed, Text};
         other -> {other_failure, Text}
-    end.
-
-%% The path stands beside it here.
-without_path(Path, Text) ->
-    case string:prefix(Text, <<"cannot read ", Path/binary, ": ">>) of
-        nomatch -> Text;
-        Rest -> Rest
     end.
 
 family(<<"dns">>) -> dns;
