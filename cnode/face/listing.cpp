@@ -176,15 +176,6 @@ std::string show_name(etf::view name) {
   return etf::print(name, {.bytes_max = shown_bytes_max - suffix.size()}) + suffix;
 }
 
-std::size_t count_joined_here(subject const& s, pg::scope const& scope) {
-  auto const vm = s.hosts.application.vm();
-  if (!vm) return scope.user_local_count();
-  std::size_t count = 0;
-  for (auto const group : scope.groups())
-    if (!pg::is_internal_group(group)) count += count_in_group(scope, group, *vm);
-  return count;
-}
-
 etf::term list_rows(subject const& s, std::string_view table, std::string_view typed, std::size_t from) {
   name_search const search(typed);
   if (table == "names" && s.hosts.names) return list_names(*s.hosts.names, search, from);

@@ -15,9 +15,6 @@ inline constexpr std::size_t rows_max = 50; // of one page
 // text. `from`: the first to be shown, in their order.
 etf::term list_rows(subject const& s, std::string_view table, std::string_view typed, std::size_t from);
 
-// The memberships that were joined through this node, and those that its VM's processes have joined through `pg`.
-std::size_t count_joined_here(subject const& s, pg::scope const& scope);
-
 // A name, a group or the key of an entity, in Erlang's syntax. One of more than 200 bytes is cut, and ends with a
 // hash of the whole term, so that it differs from others with the same beginning.
 std::string show_name(etf::view name);

@@ -7,7 +7,6 @@
 #include "face/counted_nodes.hpp"
 #include "face/entity_summary.hpp"
 #include "face/limits.hpp"
-#include "face/listing.hpp"
 #include "face/record.hpp"
 #include "face/services.hpp"
 #include "face/singletons.hpp"
@@ -88,7 +87,7 @@ terms scope_records(subject const& s) {
     out.push_back(record()
                       .add("scope", name)
                       .add("groups", scope->user_group_count())
-                      .add("joined_here", count_joined_here(s, *scope))
+                      .add("joined_here", scope->user_local_count(s.hosts.application.vm().value_or("")))
                       .add("nodes", scope->peer_count())
                       .take());
   }

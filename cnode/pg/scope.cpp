@@ -20,6 +20,7 @@ struct scope::group {
   multiset all;
   multiset local;
   std::vector<etf::reference> subscribers;
+  bool is_internal = false;
 };
 
 struct scope::peer {
@@ -29,6 +30,10 @@ struct scope::peer {
   boost::unordered_flat_map<group*, multiset> groups;
   std::size_t count = 0; // memberships in them
   base::tally kept;      // these
+  etf::atom node;
+  std::size_t own_count = 0; // It counts its own node's processes in the users' groups.
+
+  bool is_own(group const& g, etf::pid const& pid) const { return !g.is_internal && pid.node == node; }
 };
 
 namespace {
@@ -170,6 +175,7 @@ void scope::drop(peer& from, etf::view name, std::span<etf::pid const> pids, out
     g->all.remove(pid);
     from.kept.take(membership_bytes(pid));
     left.push_back(pid);
+    if (from.is_own(*g, pid)) --from.own_count;
   }
   from.count -= left.size();
   if (of->second.empty()) {
@@ -191,6 +197,7 @@ void scope::take(peer& from, group& g, std::span<etf::pid const> pids, output& o
     mine->second.add(pid);
     g.all.add(pid);
     from.kept.add(membership_bytes(pid));
+    if (from.is_own(g, pid)) ++from.own_count;
   }
   from.count += pids.size();
   tell(g, "join", pids, out);
@@ -209,7 +216,7 @@ std::vector<etf::pid> without(multiset const& a, multiset b) {
 // handle_sync/6: what it says now is all that it has; subscribers hear of the difference.
 void scope::replace(peer& from, sync const& m, output& out) {
   auto old = std::exchange(from.groups, {});
-  from.count = 0;
+  from.count = from.own_count = 0;
   from.kept.take(from.kept.bytes() - std::min(from.kept.bytes(), peer_bytes));
   for (auto const& [name, pids] : m.groups) {
     if (pids.empty()) continue;
@@ -229,6 +236,7 @@ void scope::replace(peer& from, sync const& m, output& out) {
       now.add(pid);
       from.kept.add(membership_bytes(pid));
       ++from.count;
+      if (from.is_own(*g, pid)) ++from.own_count;
     }
   }
   for (auto* const entry : by_name(from.groups)) {
@@ -275,6 +283,7 @@ scope::peer* scope::add_peer(etf::pid const& who, output& out) {
   auto& fresh = *peers_.emplace(who, std::make_unique<peer>()).first->second;
   if (kept_ != nullptr) fresh.kept = base::tally(kept_->of(who.node.text()));
   fresh.kept.add(peer_bytes);
+  fresh.node = who.node;
   return &fresh;
 }
 
@@ -443,8 +452,10 @@ std::vector<etf::view> scope::internal_groups() const {
   return out;
 }
 
-std::size_t scope::user_local_count() const {
+std::size_t scope::user_local_count(std::string_view vm) const {
   auto count = local_count_;
+  for (auto const& [who, one] : peers_)
+    if (who.node.text() == vm) count += one->own_count;
   for (auto const& [text, g] : internal_groups_) count -= g->local.all().size();
   return count;
 }
@@ -537,7 +548,8 @@ scope::group* scope::find_or_add(etf::view name) {
   auto fresh = std::make_unique<group>();
   fresh->name = std::move(normal);
   auto const key = base::as_text(fresh->name->bytes());
-  if (is_internal_group(*fresh->name)) internal_groups_.emplace(key, fresh.get());
+  fresh->is_internal = is_internal_group(*fresh->name);
+  if (fresh->is_internal) internal_groups_.emplace(key, fresh.get());
   return groups_.emplace(key, std::move(fresh)).first->second.get();
 }
 
@@ -546,7 +558,7 @@ void scope::drop_if_empty(group& g) {
   names_bytes_ -= g.name.size();
   auto const found = groups_.find(base::as_text(g.name->bytes()));
   auto const last = std::move(found->second); // the key lies in it
-  internal_groups_.erase(found->first);
+  if (last->is_internal) internal_groups_.erase(found->first);
   groups_.erase(found);
 }
 

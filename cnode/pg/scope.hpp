@@ -130,7 +130,8 @@ public:
   std::size_t group_count() const { return groups_.size(); }
   // These two leave out the internal groups.
   std::size_t user_group_count() const { return groups_.size() - internal_groups_.size(); }
-  std::size_t user_local_count() const;
+  // It includes those that the processes of `vm` have joined through its own `pg`.
+  std::size_t user_local_count(std::string_view vm = {}) const;
 
 private:
   struct group;
