@@ -58,8 +58,9 @@ std::vector<problem> judge_absent_nodes(subject const& s, std::vector<absent_nod
   };
   std::map<std::optional<swim::condition>, std::vector<std::string>> by_cause;
   for (auto const& one : all) {
-    bool const is_own = one.node == s.hosts.application.vm() || one.node == s.hosts.application.absent_vm();
-    if (one.cause != swim::condition::stopped && !(is_own && one.cause))
+    auto const& app = s.hosts.application;
+    bool const has_own_problem = (one.node == app.vm() && app.silent()) || one.node == app.absent_vm();
+    if (one.cause != swim::condition::stopped && !(has_own_problem && one.cause))
       by_cause[one.cause].push_back(one.node);
   }
   std::vector<problem> out;

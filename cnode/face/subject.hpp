@@ -41,10 +41,10 @@ struct subject {
   std::shared_ptr<chronicle> events = std::make_shared<chronicle>();
   face::outside system;
 
-  // A hidden peer becomes a member by saying that it is a remora node. Only this node's VM need not.
   bool reaches(std::string const& peer) const {
     return node.name() == std::string_view(peer) || node.connected(peer) || hosts.gateway.vm_sees(peer);
   }
+  // A hidden peer becomes a member by saying that it is a remora node. Only this node's VM need not.
   bool is_remora(node::peer_figures const& peer) const {
     return peer.remora || (peer.hidden && node.is_member(peer.name) && peer.name != hosts.gateway.vm());
   }

@@ -177,6 +177,12 @@ private:
       add(problem_kind::minority, fmt::format("{} of {} nodes are alive: no quorum", alive, quorum_of));
   }
 
+  // The cause of a loss arrives a moment after it, and so does the verdict of membership.
+  bool is_just_lost(std::string const& node) const {
+    auto const since = hosts_.absences.lost_at(node);
+    return since && subject_.node.now() - *since < time_to_settle;
+  }
+
   // Without connect_all, only visible companions that run discovery share their names (global/state.cpp).
   bool needs_link_to(swim::member const& member) const {
     return hosts_.names->options().connect_all ||
@@ -199,7 +205,7 @@ private:
     for (auto const& one : members_) {
       if (one.status != swim::status::alive || one.for_so_long < time_to_settle || subject_.reaches(one.node))
         continue;
-      if (!needs_link_to(one)) continue;
+      if (!needs_link_to(one) || is_just_lost(one.node) || hosts_.absences.find(one.node)) continue;
       missing[own_name].insert(one.node);
       if (one.kind == swim::kind::beam && hosts_.gateway.active()) splits_names = true;
       if (!counted_.counts(one)) ++visitors;
@@ -241,6 +247,7 @@ private:
       auto const& link = one.companion ? one.companion : one.app;
       if (!link || link->up || counted_.has_just_stopped(one)) continue;
       if (has_dialled_vm(one, *link)) continue;
+      if (is_just_lost(one.node) || is_just_lost(base::default_companion_of(one.node))) continue;
       if (one.is_newcomer && link->reason.empty()) continue; // Its first dial has no outcome yet.
       if (auto const known = explain_link(subject_, one.node, link->reason)) {
         bool const is_due = subject_.node.now() - known->since >= swim::losses::written_off_after;

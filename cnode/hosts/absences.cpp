@@ -47,7 +47,8 @@ struct absences::shared : host {
       handle(swim::absences::lost{peer, reason == "connection_closed" || reason == "global"});
   }
   void on_peer(node::effect const& e) {
-    if (auto const* const up = std::get_if<node::peer_up>(&e)) handle(swim::absences::reached{up->node});
+    if (auto const* const up = std::get_if<node::peer_up>(&e); up != nullptr && !up->command)
+      handle(swim::absences::reached{up->node});
     auto const* const down = std::get_if<node::peer_down>(&e);
     if (down == nullptr) return;
     lose(down->node, down->reason);
@@ -122,6 +123,13 @@ void absences::hear(std::string const& speaker, std::string const& node, swim::c
     all_->handle(swim::absences::reported{.node = node, .is = is, .by = speaker});
 }
 
+void absences::hear_membership(swim::member_changed const& change, bool are_beats_overdue) const {
+  if (change.member.node != all_->vm || !all_->node().connected(all_->vm) || are_beats_overdue) return;
+  if (change.what == swim::change::died && !change.by.empty()) all_->report_vm(swim::condition::hangs);
+  if (change.what == swim::change::joined && all_->core.last_report(all_->vm) == swim::condition::hangs)
+    all_->report_vm(swim::condition::running);
+}
+
 void absences::rely_on_lifeline() const { all_->has_lifeline = true; }
 void absences::lifeline_ended() const {
   if (all_->has_lifeline) all_->report_vm(swim::condition::crashed);
@@ -130,6 +138,9 @@ void absences::announce_end(swim::condition is) const { all_->tell_all(all_->own
 
 std::optional<swim::absence> absences::find(std::string_view node) const { return all_->core.find(node); }
 std::vector<swim::absence> absences::all() const { return all_->core.all(); }
+std::optional<base::time_point> absences::lost_at(std::string_view node) const {
+  return all_->core.lost_at(node);
+}
 
 std::string describe_condition(std::string_view nodes, swim::condition is, std::size_t count) {
   switch (is) {

@@ -6,6 +6,7 @@
 #include "hosts/gateway.hpp"
 #include "node/core.hpp"
 #include "swim/absences.hpp"
+#include "swim/types.hpp"
 
 #include <cstddef>
 #include <functional>
@@ -29,6 +30,9 @@ public:
   // A member reports on itself or its VM. This node's own VM passes on what VMs say of their end.
   void hear(std::string const& speaker, std::string const& node, swim::condition is) const;
 
+  // Membership can find the VM silent before its beats are overdue, which takes a whole name lease.
+  void hear_membership(swim::member_changed const& change, bool are_beats_overdue) const;
+
   // The VM holds this node's standard input. Otherwise a closed connection has to stand for its end.
   void rely_on_lifeline() const;
   void lifeline_ended() const;                 // That is a crash, unless the VM has reported a stop.
@@ -36,6 +40,7 @@ public:
 
   std::optional<swim::absence> find(std::string_view node) const;
   std::vector<swim::absence> all() const;
+  std::optional<base::time_point> lost_at(std::string_view node) const;
 
 private:
   struct shared;

@@ -39,6 +39,7 @@ struct neighbours {
   hosts::discoverer discoverer;
   hosts::scopes scopes;
   hosts::gateway gateway;
+  hosts::absences absences;
   std::optional<hosts::names> names;
   std::shared_ptr<bool> has_joined;
   base::time_point last_arrival = node.now();
@@ -98,6 +99,7 @@ struct neighbours {
   }
   // A VM that only lost its connections, which nobody is blamed for, has the scope's grace period to come back.
   void hear_of_vm(swim::member_changed const& c) {
+    absences.hear_membership(c, application.hangs());
     if (c.what == swim::change::died && !c.by.empty()) scopes.vm_dead(c.member.node);
     if (c.what == swim::change::joined || c.what == swim::change::forgotten) scopes.vm_alive(c.member.node);
   }
@@ -117,6 +119,7 @@ void introduce(node::core& node, all& hosts) {
                                                           .discoverer = hosts.discoverer,
                                                           .scopes = hosts.scopes,
                                                           .gateway = hosts.gateway,
+                                                          .absences = hosts.absences,
                                                           .names = hosts.names,
                                                           .has_joined = hosts.has_joined});
   node.observe_peers([us](node::effect const&) { us->look(); });

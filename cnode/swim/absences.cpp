@@ -46,8 +46,9 @@ void absences::on(reached const& e) {
 }
 
 void absences::on(lost const& e) {
-  auto const one = records_.find(e.node);
-  if (present_.erase(e.node) == 0 || one == records_.end()) return;
+  if (present_.erase(e.node) == 0) return;
+  auto const one = records_.try_emplace(e.node).first;
+  one->second.lost_at = now_;
   one->second.has_closed = e.has_closed;
   if (one->second.shown == condition::running) one->second.since = now_;
   show(one);
@@ -112,6 +113,12 @@ std::vector<absence> absences::all() const {
   for (auto const& [node, known] : records_)
     if (known.shown != condition::running) out.push_back({node, known.shown, known.is_vm, known.since});
   return out;
+}
+
+std::optional<base::time_point> absences::lost_at(std::string_view node) const {
+  auto const one = records_.find(node);
+  return one != records_.end() && !present_.contains(node) ? std::optional(one->second.lost_at)
+                                                           : std::nullopt;
 }
 
 condition absences::last_report(std::string_view node) const {

@@ -63,6 +63,7 @@ public:
 
   std::optional<absence> find(std::string_view node) const;
   std::vector<absence> all() const;                   // They are sorted by name.
+  std::optional<base::time_point> lost_at(std::string_view node) const; // It has none while it is there.
   condition last_report(std::string_view node) const; // It need not have taken effect.
 
 private:
@@ -70,7 +71,8 @@ private:
     condition reported = condition::running;
     condition shown = condition::running;
     base::time_point since{};
-    bool is_vm = false;
+    base::time_point lost_at{};
+    bool is_vm = true; // Only a remora node reports on itself.
     bool has_closed = false;
     std::string partner{}; // A VM and its companion name each other.
   };

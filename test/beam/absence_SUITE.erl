@@ -12,7 +12,8 @@
 -define(DISCOVERY, #{discovery => #{sources => [local_epmd]}}).
 
 cases() ->
-    [stops, crashes, failed_applications, without_membership, hang, sidecar].
+    [stops, crashes, failed_applications, without_membership, hang, hang_within_a_long_lease,
+     sidecar].
 
 peers() -> [#{otp_args => ?TICKTIME}].
 
@@ -67,9 +68,16 @@ without_membership(Config) ->
     await_cause(Config, Observer, Killed, none).
 
 hang(Config) ->
+    hang(Config, #{}).
+
+%% The VM's beats are overdue only after the lease.
+hang_within_a_long_lease(Config) ->
+    hang(Config, #{election => #{name_lease => 60_000}}).
+
+hang(Config, More) ->
     Options = ?DISCOVERY#{membership => #{}},
     Observer = observer(Config, Options),
-    [Vm] = joined(Observer, [patient_cluster:vm(Config, Options)]),
+    [Vm] = joined(Observer, [patient_cluster:vm(Config, maps:merge(Options, More))]),
     Name = atom_to_list(name(Vm)),
     remora_ct:freeze(Vm),
     await_cause(Config, Observer, Vm, <<"hangs">>),

@@ -203,9 +203,8 @@ stop(Config) ->
     Vm = join_vm(Config, Page),
     rcall(peer(2, Config), entity_app, await_unowned, [0]),
     await(Page, one("#ready.good")),
-    %% The node reports a missing link from the end of the connection until it hears the cause.
-    Red = ["(", one("#problem-list [data-key^=\" link\"]"), " ? null : ", one("main .bad"), ")"],
-    browser:run(Page, ["new MutationObserver(() => window.red ??= ", Red, "?.outerHTML)",
+    browser:run(Page, ["new MutationObserver(() => window.red ??= ", one("main .bad"),
+                       "?.outerHTML)",
                        ".observe(document.body, {subtree: true, attributes: true, ",
                        "childList: true})"]),
     ok = rcall(Vm, init, stop, []),
