@@ -2,9 +2,11 @@
 
 #include "etf/builder.hpp"
 #include "hosts/host.hpp"
+#include "hosts/remora_members.hpp"
 
 #include <fmt/format.h>
 
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -19,6 +21,7 @@ struct absences::shared : host {
   gateway way;
   swim::absences core{};
   std::string vm{}; // It stays after the VM has gone.
+  std::set<std::string> listeners{}; // These are the connected remora nodes.
   bool has_lifeline = false;
   std::function<void(std::string const&)> ask_epmd{};
 
@@ -51,6 +54,7 @@ struct absences::shared : host {
       handle(swim::absences::reached{up->node});
     auto const* const down = std::get_if<node::peer_down>(&e);
     if (down == nullptr) return;
+    listeners.erase(down->node);
     lose(down->node, down->reason);
     if (!has_lifeline && down->node == vm && down->reason == "connection_closed")
       later([this] { report_vm(condition::crashed); });
@@ -61,6 +65,7 @@ struct absences::shared : host {
   }
 
   void greet(std::string const& peer) {
+    if (!node().connected(peer) || !listeners.insert(peer).second) return;
     tell(peer, own_name(), condition::running);
     if (!vm.empty()) tell(peer, vm, core.last_report(vm));
   }
@@ -70,10 +75,11 @@ struct absences::shared : host {
     tell_all(vm, core.last_report(vm));
   }
   void tell_all(std::string const& about, condition is) {
-    for (auto const& peer : node().members()) tell(peer, about, is);
+    // A send can end a connection whose outbox is full.
+    for (auto const& peer : std::set(listeners)) tell(peer, about, is);
   }
   void tell(std::string const& peer, std::string const& about, condition is) {
-    if (!running() || peer == vm || !node().connected(peer)) return;
+    if (!running() || !node().connected(peer)) return;
     auto const report = etf::make(etf::tup(etf::am("condition"), etf::am(about), etf::am(swim::name_of(is))));
     self().send({"remora", peer}, etf::make(etf::tup(etf::am("$gen_cast"), *report)), false);
   }
@@ -86,6 +92,7 @@ private:
 
 absences::absences(node::core& node, application app, gateway const& way)
     : all_(std::make_shared<shared>(node, way)) {
+  all_->need_process();
   // The observers must not keep this object alive, because it holds the gateway.
   auto const observer = [weak = std::weak_ptr(all_)](auto hear) {
     return [weak, hear](auto const&... news) {
@@ -94,14 +101,12 @@ absences::absences(node::core& node, application app, gateway const& way)
   };
   node.observe_peers(observer([](shared& all, node::effect const& e) { all.on_peer(e); }));
   way.observe(observer([](shared& all, gateway::change const& c) { all.on_gateway(c); }));
-  node.observe_members(observer([](shared& all, std::string const& peer) {
-    all.need_process();
-    all.later([&all, peer] { all.greet(peer); });
-  }));
+  observe_remora_members(node, observer([](shared& all, etf::atom const& peer) {
+                           all.later([&all, peer] { all.greet(std::string(peer.text())); });
+                         }));
   app.observe(observer([](shared& all, application::change what, std::string const& vm) {
     if (what == application::change::gone) return;
     all.vm = vm;
-    all.need_process();
     auto const is = what == application::change::silent ? swim::condition::hangs : swim::condition::running;
     all.later([&all, is] { all.report_vm(is); });
   }));

@@ -1,6 +1,7 @@
 #include "hosts/peer_versions.hpp"
 
 #include "etf/builder.hpp"
+#include "hosts/remora_members.hpp"
 #include "node/process.hpp"
 
 #include <fmt/format.h>
@@ -38,14 +39,9 @@ bool is_too_old(std::string_view version) {
 }
 
 void report_old_peers(node::core& node) {
-  auto const ask = [&node](etf::atom const& peer) {
+  observe_remora_members(node, [&node](etf::atom const& peer) {
     if (node.process_count() >= node.options().limits.processes_max) return;
     node.spawn([peer](node::self me) { return check_peer_version(me, peer); });
-  };
-  node.observe_remora_peers(ask);
-  // Every hidden member but this node's own VM is a remora node.
-  node.observe_members([&node, ask](std::string const& name) {
-    if (etf::atom const peer(name); node.is_hidden(name) && !node.is_owner(peer)) ask(peer);
   });
 }
 

@@ -79,6 +79,7 @@ hang(Config, More) ->
     Observer = observer(Config, Options),
     [Vm] = joined(Observer, [patient_cluster:vm(Config, maps:merge(Options, More))]),
     Name = atom_to_list(name(Vm)),
+    await_text(Config, Observer, ["doctor"], "all nodes see each other"),
     remora_ct:freeze(Vm),
     await_cause(Config, Observer, Vm, <<"hangs">>),
     await_log(Observer, Name ++ " is dead"),
