@@ -9,6 +9,7 @@
 //   {app, {here, [name_lease]}}    as `here`, and it is sent {remora_app, {name_lease, Ms}} at its first beat, and at the
 //                                  next one after each change. Ms is 0 while the election is stopped. It is also sent
 //                                  {remora_app, {alone, true | false}} at once after each change (hosts::election::is_alone)
+//   {app, {here, [reports_end]}}   as `here`, and the VM will report an orderly stop (door/absences.cpp)
 //   {app, beat}                    ok; from that process, each half second (hosts/application.hpp). The answer need not
 //                                  be waited for
 //   {app, resumed}                 ok; a beat that reports a recent long gap to a new companion
@@ -75,7 +76,7 @@ struct lease_listener {
 } // namespace
 
 void install_application(router& requests, hosts::application const& a, hosts::scopes const& s,
-                         hosts::election const& e) {
+                         hosts::election const& e, hosts::absences const& absences) {
   requests.on("singleton_problem", 3,
               [a = hosts::application(a)](node::self, ticket const&, etf::view request) mutable -> answer {
                 auto name = read_text(*request.element(1));
@@ -90,8 +91,8 @@ void install_application(router& requests, hosts::application const& a, hosts::s
   });
   requests.on(
       "app", 2,
-      [a = hosts::application(a), s = hosts::scopes(s), lease](node::self me, ticket const& to,
-                                                               etf::view request) mutable -> answer {
+      [a = hosts::application(a), s = hosts::scopes(s), lease,
+       absences](node::self me, ticket const& to, etf::view request) mutable -> answer {
         auto const what = *request.element(1);
         auto const who = to.caller();
         if (!who || who->node != *to.speaker()) return error("badarg");
@@ -107,6 +108,7 @@ void install_application(router& requests, hosts::application const& a, hosts::s
           a.here(*who, has(*asked_for, "challenges") ? whose_is : hosts::application::question(),
                  has(*asked_for, "certificates") ? is_admitted : hosts::application::certificate_question());
           if (has(*asked_for, "name_lease")) lease->listen(*who);
+          absences.expect_report(has(*asked_for, "reports_end"));
         } else if (judged) {
           a.verdict_is(*who, *judged, refusal_in((*verdict)[2]));
         } else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs"))) {

@@ -17,7 +17,7 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_draining(requests, out.drainer, out.election);
   install_log(requests);
   install_discovery(node, requests, out.discoverer, out.given);
-  install_application(requests, out.application, out.scopes, out.election);
+  install_application(requests, out.application, out.scopes, out.election, out.absences);
   install_absences(requests, out.absences);
   install_companions(node, requests, out.application, out.gateway, out.names);
   install_membership(node, requests, out.membership, out.given);

@@ -14,7 +14,7 @@ using logged_entry = std::optional<etf::pid>;
 
 void install_absences(router& requests, hosts::absences const& absences);
 void install_application(router& requests, hosts::application const& a, hosts::scopes const& s,
-                         hosts::election const& e);
+                         hosts::election const& e, hosts::absences const& absences);
 void install_cluster(node::core& node, router& requests, otp::about const& program, hosts::groups const& g,
                      std::optional<hosts::names> const& n, std::optional<hosts::gateway> const& way = {});
 void install_companions(node::core& node, router& requests, hosts::application a,

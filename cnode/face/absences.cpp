@@ -34,7 +34,7 @@ std::vector<absent_node> find_absent_nodes(subject const& s, std::vector<swim::m
   for (auto& one : s.hosts.absences.all()) {
     auto const age = s.node.now() - one.since;
     if (age < absence_shown_for || one.cause == swim::condition::hangs)
-      out.push_back({std::move(one.node), one.is_vm, one.cause, age});
+      out.push_back({std::move(one.node), one.is_vm, one.cause, age, one.follows_vm});
   }
   for (auto const& one : members) {
     if (one.status != swim::status::dead || s.hosts.absences.find(one.node)) continue;
@@ -60,7 +60,7 @@ std::vector<problem> judge_absent_nodes(subject const& s, std::vector<absent_nod
   for (auto const& one : all) {
     auto const& app = s.hosts.application;
     bool const has_own_problem = (one.node == app.vm() && app.silent()) || one.node == app.absent_vm();
-    if (one.cause != swim::condition::stopped && !(has_own_problem && one.cause))
+    if (one.cause != swim::condition::stopped && !one.follows_vm && !(has_own_problem && one.cause))
       by_cause[one.cause].push_back(one.node);
   }
   std::vector<problem> out;
@@ -73,15 +73,17 @@ std::vector<problem> judge_absent_nodes(subject const& s, std::vector<absent_nod
   return out;
 }
 
-// Any other reason shows that something runs there again. A VM that ends closes its port before it leaves epmd.
+// Any other reason shows that something runs there again. A VM that ends closes its port before it leaves epmd,
+// and a host that no longer answers may have restarted behind a firewall, so those two count only for a while.
 std::optional<swim::absence> explain_link(subject const& s, std::string_view node, std::string_view reason) {
-  static constexpr std::array<std::string_view, 7> of_an_ended_node{
-      "connection_closed", "global", "disconnect", "not_registered", "no_epmd", "host_unknown", "timeout"};
+  static constexpr std::array<std::string_view, 6> of_an_ended_node{
+      "connection_closed", "global", "disconnect", "not_registered", "no_epmd", "host_unknown"};
   auto known = s.hosts.absences.find(node);
   if (!known) return std::nullopt;
   auto const age = s.node.now() - known->since;
-  bool const fits = std::ranges::find(of_an_ended_node, reason) != of_an_ended_node.end() ||
-                    (reason == "unreachable" && age < swim::losses::written_off_after);
+  bool const fits =
+      std::ranges::find(of_an_ended_node, reason) != of_an_ended_node.end() ||
+      ((reason == "unreachable" || reason == "timeout") && age < swim::losses::written_off_after);
   bool const is_shown = known->cause == swim::condition::stopped ||
                         (known->cause == swim::condition::crashed && age < absence_shown_for);
   return fits && is_shown ? known : std::nullopt;
@@ -95,9 +97,12 @@ etf::term absences_term(std::vector<absent_node> const& all) {
                       .add("node", one.node)
                       .add("kind", etf::am(one.is_vm ? "vm" : "remora"))
                       .add("cause", etf::am(one.word()))
-                      .add("text", describe_absent({one.node}, one.cause))
+                      .add("text", one.follows_vm
+                                       ? hosts::describe_absence({.node = one.node, .follows_vm = true})
+                                       : describe_absent({one.node}, one.cause))
                       .add("todo", todo_for_absent(one.cause))
                       .add("for_ms", base::ms_of(one.for_so_long))
+                      .add("follows_vm", one.follows_vm)
                       .take());
   }
   return etf::make(out);

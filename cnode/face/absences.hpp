@@ -24,6 +24,7 @@ struct absent_node {
   bool is_vm = false;
   std::optional<swim::condition> cause{}; // Without one, membership has only found the node dead.
   base::duration for_so_long{};
+  bool follows_vm = false; // The VM stands for both in counts and problems.
 
   std::string_view word() const { return cause ? swim::name_of(*cause) : absence_causes.back(); }
 };
@@ -39,7 +40,7 @@ std::vector<problem> judge_absent_nodes(subject const& s, std::vector<absent_nod
 // The stop or recent crash that accounts for a link which is down for this reason.
 std::optional<swim::absence> explain_link(subject const& s, std::string_view node, std::string_view reason);
 
-// [#{node, kind, cause, text, todo, for_ms}]
+// [#{node, kind, cause, text, todo, for_ms, follows_vm}]
 etf::term absences_term(std::vector<absent_node> const& all);
 
 } // namespace remora::face

@@ -87,7 +87,8 @@ void examine_problems(etf::view report, etf::view views, std::vector<finding>& o
   }
   std::vector<std::string> stopped;
   for (auto const one : items_of(report, "absences"))
-    if (text_of(one, "cause") == "stopped") stopped.push_back(text_of(one, "node"));
+    if (text_of(one, "cause") == "stopped" && !is_true(one, "follows_vm"))
+      stopped.push_back(text_of(one, "node"));
   if (!stopped.empty())
     out.push_back(
         {"stops", health::well, hosts::describe_condition(name_a_few(stopped), swim::condition::stopped)});

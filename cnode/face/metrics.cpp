@@ -187,7 +187,8 @@ void add_members(look const& l, samples& to) {
 }
 
 void add_absent_nodes(look const& l, samples& to) {
-  auto const all = find_absent_nodes(l.of, l.discovered);
+  auto all = find_absent_nodes(l.of, l.discovered);
+  std::erase_if(all, [](absent_node const& one) { return one.follows_vm; });
   for (auto const cause : absence_causes)
     to.add(static_cast<double>(std::ranges::count(all, cause, &absent_node::word)), {cause});
 }

@@ -167,7 +167,7 @@ void put_link(etf::view r, std::string const& node, std::string_view whose, etf:
           {failures == 0 ? "" : fmt::format("{} attempts", failures)},
           {is_true(link, "dialling") ? "retrying now"
                                      : fmt::format("retry in {}", show_time(number_of(link, "next_ms")))}});
-  if (auto const* const known = find_reason(word))
+  if (auto const* const known = find_reason(word); known != nullptr && cause_of(r, node) != "stopped")
     to.line(fmt::format("    {}{}{}", known->means, known->todo.empty() ? "" : ": ", known->todo),
             paint::dim);
 }

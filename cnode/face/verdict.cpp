@@ -183,6 +183,12 @@ private:
     return since && subject_.node.now() - *since < time_to_settle;
   }
 
+  // Membership has yet to notice the absence. One that began before the member came alive is over.
+  bool is_absent_meanwhile(swim::member const& member) const {
+    auto const known = hosts_.absences.find(member.node);
+    return known && subject_.node.now() - known->since <= member.for_so_long;
+  }
+
   // Without connect_all, only visible companions that run discovery share their names (global/state.cpp).
   bool needs_link_to(swim::member const& member) const {
     return hosts_.names->options().connect_all ||
@@ -205,7 +211,7 @@ private:
     for (auto const& one : members_) {
       if (one.status != swim::status::alive || one.for_so_long < time_to_settle || subject_.reaches(one.node))
         continue;
-      if (!needs_link_to(one) || is_just_lost(one.node) || hosts_.absences.find(one.node)) continue;
+      if (!needs_link_to(one) || is_just_lost(one.node) || is_absent_meanwhile(one)) continue;
       missing[own_name].insert(one.node);
       if (one.kind == swim::kind::beam && hosts_.gateway.active()) splits_names = true;
       if (!counted_.counts(one)) ++visitors;
@@ -346,12 +352,17 @@ private:
       if (!subject_.reaches(voter.node) || (member && member->status == swim::status::dead))
         lost.push_back(voter.node);
     }
+    auto const has_ended = [this](auto const& node) {
+      return is_just_lost(node) || hosts_.absences.find(node);
+    };
     if (!lost.empty())
-      add(problem_kind::voter,
-          fmt::format("{} of {} voters cannot be reached: {}", lost.size(), status.config.voters.size(),
-                      name_a_few(lost)),
-          options.cluster_size > 0 ? "start a node in its place; the leader then replaces the voter"
-                                   : "start it again, or remove it from the voters if it is gone for good");
+      found_.push_back({problem_kind::voter,
+                        fmt::format("{} of {} voters cannot be reached: {}", lost.size(),
+                                    status.config.voters.size(), name_a_few(lost)),
+                        options.cluster_size > 0
+                            ? "start a node in its place; the leader then replaces the voter"
+                            : "start it again, or remove it from the voters if it is gone for good",
+                        !status.leader.empty() && std::ranges::all_of(lost, has_ended)});
     if (auto const why = hosts_.election.why_abstaining(); !why.empty())
       add(problem_kind::voter, "this node does not vote: " + why);
     if (auto const names = hosts_.election.unheld_names(); !names.empty())

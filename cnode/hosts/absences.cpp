@@ -6,11 +6,16 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <set>
 #include <utility>
 #include <variant>
 
 namespace remora::hosts {
+
+namespace {
+constexpr auto vm_reconnects_within = std::chrono::seconds(2);
+} // namespace
 
 struct absences::shared : host {
   using condition = swim::condition;
@@ -23,6 +28,8 @@ struct absences::shared : host {
   std::string vm{}; // It stays after the VM has gone.
   std::set<std::string> listeners{}; // These are the connected remora nodes.
   bool has_lifeline = false;
+  bool expects_report = false;
+  std::optional<base::time_point> vm_overdue_at{}; // It has closed its connection to this sidecar.
   std::function<void(std::string const&)> ask_epmd{};
 
   std::string own_name() const { return std::string(node().name().text()); }
@@ -35,7 +42,7 @@ struct absences::shared : host {
     bool const is_bad = change.cause == condition::crashed || change.cause == condition::hangs;
     node().tell(node::notice{
         .level = is_bad ? "warning" : "info",
-        .text = describe_condition(change.node, change.cause),
+        .text = describe_absence(change),
         .event = "node_condition",
         .fields = {{"peer", change.node}, {"reason", std::string(swim::name_of(change.cause))}}});
   }
@@ -57,7 +64,10 @@ struct absences::shared : host {
     listeners.erase(down->node);
     lose(down->node, down->reason);
     if (!has_lifeline && down->node == vm && down->reason == "connection_closed")
-      later([this] { report_vm(condition::crashed); });
+      later([this] { vm_overdue_at = node().now() + vm_reconnects_within; });
+  }
+  void note_end_of_vm() {
+    if (expects_report) report_vm(condition::crashed);
   }
   void on_gateway(gateway::change const& c) {
     if (c.kind == gateway::change::what::vm_sees) handle(swim::absences::reached{c.node});
@@ -86,8 +96,11 @@ struct absences::shared : host {
 
 private:
   void hear(etf::term const& /*message*/) override {}
-  std::optional<base::time_point> next_deadline() const override { return std::nullopt; }
-  void tick() override {}
+  std::optional<base::time_point> next_deadline() const override { return vm_overdue_at; }
+  void tick() override {
+    vm_overdue_at.reset();
+    if (!node().connected(vm)) note_end_of_vm();
+  }
 };
 
 absences::absences(node::core& node, application app, gateway const& way)
@@ -135,9 +148,10 @@ void absences::hear_membership(swim::member_changed const& change, bool are_beat
     all_->report_vm(swim::condition::running);
 }
 
+void absences::expect_report(bool is_promised) const { all_->expects_report = is_promised; }
 void absences::rely_on_lifeline() const { all_->has_lifeline = true; }
 void absences::lifeline_ended() const {
-  if (all_->has_lifeline) all_->report_vm(swim::condition::crashed);
+  if (all_->has_lifeline) all_->note_end_of_vm();
 }
 void absences::announce_end(swim::condition is) const { all_->tell_all(all_->own_name(), is); }
 
@@ -155,6 +169,10 @@ std::string describe_condition(std::string_view nodes, swim::condition is, std::
   case swim::condition::hangs: break;
   }
   return fmt::format("{} {}", nodes, count == 1 ? "hangs" : "hang");
+}
+
+std::string describe_absence(swim::absence const& one) {
+  return one.follows_vm ? one.node + " ended with its VM" : describe_condition(one.node, one.cause);
 }
 
 } // namespace remora::hosts

@@ -27,12 +27,14 @@ public:
   void set_epmd(std::function<void(std::string const& node)> ask) const;
   void is_not_registered(std::string const& node) const;
 
-  // A member reports on itself or its VM. This node's own VM passes on what VMs say of their end.
+  // A member reports on itself, and a companion on its VM too. This node's own VM passes on what VMs say of their end.
   void hear(std::string const& speaker, std::string const& node, swim::condition is) const;
 
   // Membership can find the VM silent before its beats are overdue, which takes a whole name lease.
   void hear_membership(swim::member_changed const& change, bool are_beats_overdue) const;
 
+  // The end of a VM that has not promised a report says nothing.
+  void expect_report(bool is_promised) const;
   // The VM holds this node's standard input. Otherwise a closed connection has to stand for its end.
   void rely_on_lifeline() const;
   void lifeline_ended() const;                 // That is a crash, unless the VM has reported a stop.
@@ -49,5 +51,6 @@ private:
 
 // The log, the problems and the dashboard all use this sentence. `nodes` names `count` nodes.
 std::string describe_condition(std::string_view nodes, swim::condition is, std::size_t count = 1);
+std::string describe_absence(swim::absence const& one);
 
 } // namespace remora::hosts

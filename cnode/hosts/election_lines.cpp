@@ -47,8 +47,11 @@ struct election_narrator {
                 {{"what", "name_lost"}, {"name", e.name}});
   }
   node::notice operator()(raft::name_refused const& e) const {
-    return line("debug", fmt::format("the leader has no room for the election {}", e.name),
-                {{"what", "name_refused"}, {"name", e.name}});
+    // It repeats each second, so it must not count among the steps of the election.
+    return {.level = "debug",
+            .text = fmt::format("the leader has no room for the election {}", e.name),
+            .event = "election_full",
+            .fields = {{"name", e.name}}};
   }
   node::notice operator()(raft::name_led const& e) const {
     return line("debug",

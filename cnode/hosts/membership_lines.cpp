@@ -14,7 +14,7 @@ bool has_disconnected(swim::member_changed const& change) {
   return change.what == swim::change::died && change.member.kind == swim::kind::beam && change.by.empty();
 }
 
-std::string describe_change(swim::member_changed const& change, bool is_same_run) {
+std::string describe_change(swim::member_changed const& change, bool is_same_run, bool hangs) {
   auto const member = (change.member.kind == swim::kind::beam ? "the VM " : "") + change.member.node;
   auto const witness = change.by.empty() ? "" : ", as reported by " + change.by;
   switch (change.what) {
@@ -22,6 +22,7 @@ std::string describe_change(swim::member_changed const& change, bool is_same_run
   case swim::change::suspected: return member + " is suspect" + witness;
   case swim::change::cleared: return member + " is no longer suspect";
   case swim::change::died:
+    if (hangs) return member + " hangs, so membership counts it as dead";
     return member + (has_disconnected(change) ? " is no longer connected" : " is dead" + witness);
   case swim::change::left: return member + " left the cluster";
   case swim::change::updated: return member + " has a new address or metadata";
@@ -66,7 +67,7 @@ node::notice membership_lines::of_member(swim::member_changed const& change,
   bool const is_same_run = before && member.creation != 0 && before.mapped() == member.creation;
   bool const has_ended = absent && absent->cause != swim::condition::hangs;
   node::notice out{.level = std::string(level_of_change(change, has_ended)),
-                   .text = describe_change(change, is_same_run),
+                   .text = describe_change(change, is_same_run, absent && !has_ended),
                    .event = fmt::format("member_{}", swim::name_of(change.what)),
                    .fields = {{"peer", member.node}}};
   if (!change.by.empty()) out.fields.emplace_back("by", change.by);

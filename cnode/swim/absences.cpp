@@ -27,7 +27,7 @@ std::vector<absences::effect> absences::handle(event const& e, base::time_point 
 
 void absences::on(reported const& e) {
   auto const one = records_.try_emplace(e.node, record{.since = now_}).first;
-  one->second.is_vm = e.by != e.node;
+  if (e.is == condition::running) one->second.is_vm = e.by != e.node;
   if (auto const companion = records_.find(e.by); companion != records_.end() && companion != one) {
     one->second.partner = e.by;
     companion->second.partner = e.node;
@@ -92,7 +92,13 @@ void absences::show(records::iterator one) {
   auto const cause = has_effect ? known.reported : condition::running;
   if (std::exchange(known.shown, cause) == cause) return;
   known.since = now_;
-  if (cause != condition::running) effects_.emplace_back(absence{node, cause, known.is_vm, now_});
+  if (cause != condition::running) effects_.emplace_back(absence_of(*one));
+}
+
+absence absences::absence_of(records::value_type const& one) const {
+  auto const& [node, known] = one;
+  auto const vm = known.is_vm ? condition::running : last_report(known.partner);
+  return {node, known.shown, known.is_vm, known.since, vm == condition::stopped || vm == condition::crashed};
 }
 
 void absences::forget_oldest() {
@@ -105,13 +111,13 @@ void absences::forget_oldest() {
 std::optional<absence> absences::find(std::string_view node) const {
   auto const one = records_.find(node);
   if (one == records_.end() || one->second.shown == condition::running) return std::nullopt;
-  return absence{one->first, one->second.shown, one->second.is_vm, one->second.since};
+  return absence_of(*one);
 }
 
 std::vector<absence> absences::all() const {
   std::vector<absence> out;
-  for (auto const& [node, known] : records_)
-    if (known.shown != condition::running) out.push_back({node, known.shown, known.is_vm, known.since});
+  for (auto const& one : records_)
+    if (one.second.shown != condition::running) out.push_back(absence_of(one));
   return out;
 }
 

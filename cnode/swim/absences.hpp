@@ -30,6 +30,7 @@ struct absence {
   condition cause = condition::running;
   bool is_vm = false;
   base::time_point since{};
+  bool follows_vm = false; // It is a companion that has ended together with its VM.
 };
 
 class absences {
@@ -39,7 +40,7 @@ public:
   struct reported {
     std::string node;
     condition is;
-    std::string by; // It is the node itself if that runs remora, its companion, or empty for a VM itself.
+    std::string by; // It is the node itself, its companion, or empty if another VM has passed it on.
   };
   struct reached {
     std::string node;
@@ -72,7 +73,7 @@ private:
     condition shown = condition::running;
     base::time_point since{};
     base::time_point lost_at{};
-    bool is_vm = true; // Only a remora node reports on itself.
+    bool is_vm = true; // Only a remora node says of itself that it runs.
     bool has_closed = false;
     std::string partner{}; // A VM and its companion name each other.
   };
@@ -84,6 +85,7 @@ private:
   void on(not_registered const& e);
   records::iterator partner_of(records::iterator one);
   bool is_unexplained(records::iterator one);
+  absence absence_of(records::value_type const& one) const;
   void report(records::iterator one, condition is);
   void show(records::iterator one);
   void forget_oldest();

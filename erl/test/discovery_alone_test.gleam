@@ -390,7 +390,7 @@ pub fn each_wrong_option_has_its_error_test() {
     #("dns", remora.dns("app", "")),
     #("multicast", announced(0, 1)),
     #("multicast", announced(45_892, 0)),
-    #("sources", remora.new() |> remora.discover(nameless_pods())),
+    #("kubernetes", remora.new() |> remora.discover(nameless_pods())),
     #("sources", two_strategies()),
     #("side", connecting() |> remora.with_side(remora.Both)),
   ]

@@ -13,7 +13,7 @@
 
 cases() ->
     [stops, crashes, failed_applications, without_membership, hang, hang_within_a_long_lease,
-     sidecar].
+     sidecar, named_voters, node_without_a_vm].
 
 peers() -> [#{otp_args => ?TICKTIME}].
 
@@ -44,7 +44,7 @@ crashes(Config) ->
     crash(Config, Observer, Killed, fun remora_ct:kill/1),
     crash(Config, Observer, Halted, fun(Vm) -> remora_ct:signal("QUIT", Vm) end),
     crash(Config, Observer, Both, fun kill_with_companion/1),
-    ?assertEqual(4, absent_count(Observer, "crashed")).
+    ?assertEqual([3, 0], [absent_count(Observer, Cause) || Cause <- ["crashed", "stopped"]]).
 
 failed_applications(Config) ->
     Observer = observer(Config, ?DISCOVERY),
@@ -82,12 +82,14 @@ hang(Config, More) ->
     await_text(Config, Observer, ["doctor"], "all nodes see each other"),
     remora_ct:freeze(Vm),
     await_cause(Config, Observer, Vm, <<"hangs">>),
-    await_log(Observer, Name ++ " is dead"),
+    wait_until(fun() -> element(1, command(Config, Observer, ["probe", "--healthy"])) =:= 1 end,
+               ?WAIT),
     ?assertMatch([#{<<"todo">> := <<"the VM is paused, swapped out or short", _/binary>>}],
                  [Problem || #{<<"kind">> := <<"member">>} = Problem
                                  <- maps:get(<<"problems">>, report(Config, Observer))]),
     ?assertMatch({0, _}, command(Config, Observer, ["probe"])),
     ?assertEqual(1, absent_count(Observer, "hangs")),
+    await_text(Config, Observer, ["status"], "0 suspect, 1 dead"),
     ok = remora_ct:thaw(Vm),
     await_cause(Config, Observer, Vm, none),
     [await_log(Observer, Name ++ Text) || Text <- [" hangs", " resumed", " is alive again"]].
@@ -101,6 +103,26 @@ sidecar(Config) ->
     await_cause(Config, Observer, Killed, <<"crashed">>),
     await_cause(Config, Observer, Stopped, <<"stopped">>),
     await_cause(Config, #{companion => name(Sidecar)}, Killed, <<"crashed">>).
+
+named_voters(Config) ->
+    Vms = [Observer, _, Stopped] = [bare_vm(Config) || _ <- "abc"],
+    Voters = [list_to_atom(lists:flatten(string:replace(atom_to_list(name(Vm)), "@", "_remora@")))
+              || Vm <- Vms],
+    Options = ?DISCOVERY#{election => #{voters => Voters}},
+    remora_ct:pmap(fun(Vm) -> {ok, _} = shim_ct:start(Vm, Options) end, Vms),
+    Asked = #{companion => companion(Observer)},
+    await_text(Config, Asked, ["doctor"], "all nodes agree"),
+    ok = remora_ct:signal("TERM", Stopped),
+    await_text(Config, Asked, ["doctor"], "warning +voter +1 of 3").
+
+%% No other VM passes the report on to it.
+node_without_a_vm(Config) ->
+    Vm = application(Config, ?DISCOVERY#{visibility => visible}),
+    Options = #{name => remora_ct:unique("arbiter")},
+    Native = patient_cluster:keep(remora_ct:start_remora(maps:merge(remora_ct:opts(Config), Options))),
+    true = rcall(Vm, net_kernel, connect_node, [name(Native)]),
+    exhaust_restarts(Vm),
+    await_cause(Config, #{companion => name(Native)}, Vm, <<"crashed">>).
 
 crash(Config, Observer, Vm, Crash) ->
     Crash(Vm),
@@ -154,7 +176,7 @@ bare_vm(Config) ->
     patient_cluster:keep(shim_ct:start_vm(Config, "vm", Options)).
 
 options_of(Vm, Options) ->
-    Options#{binary => {at, shim_ct:program(Vm)}, visibility => visibility(Vm)}.
+    maps:merge(#{binary => {at, shim_ct:program(Vm)}, visibility => visibility(Vm)}, Options).
 
 visibility(Vm) -> maps:get(shim_ct:is_visible(Vm), #{true => visible, false => hidden}).
 

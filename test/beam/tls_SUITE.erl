@@ -548,11 +548,12 @@ register_port(Config, Name, Port) ->
 
 %% Only the companion knows that the cookie failed, and not a certificate.
 companion_has_another_cookie(Config) ->
-    File = filename:join(proplists:get_value(priv_dir, Config), remora_ct:unique("cookie")),
-    ok = file:write_file(File, "another"),
-    ok = file:change_mode(File, 8#400),
+    File = remora_ct:tmp_path(remora_ct:unique("cookie")),
+    ok = rcall(peer(1, Config), file, write_file, [File, "another"]),
+    ok = rcall(peer(1, Config), file, change_mode, [File, 8#400]),
     ?assertMatch({error, {companion, {cookie_mismatch, _}}},
-                 shim_ct:start(peer(1, Config), #{cookie_file => File})).
+                 shim_ct:start(peer(1, Config), #{cookie_file => File})),
+    ok = rcall(peer(1, Config), file, delete, [File]).
 
 unverified_expiry_is_no_problem(Config) ->
     Old = authority:issue(proplists:get_value(authority, Config), "old", #{more => ?EXPIRED}),

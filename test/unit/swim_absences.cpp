@@ -75,6 +75,15 @@ TEST_CASE("absences: a crash and a stop, in any order of their events") {
                    "mate stopped;vm stopped;");
 }
 
+TEST_CASE("absences: a companion that ends with its VM is marked, and one that ends alone is not") {
+  observer one;
+  one.hear({absences::reported{"mate", condition::stopped, "mate"}, closed("mate")});
+  CHECK_FALSE(one.core.all().at(0).follows_vm);
+  one.hear({absences::reported{"vm", condition::crashed, "vm"}, closed("vm")});
+  CHECK(one.core.all().at(0).follows_vm);
+  CHECK(one.core.all().at(1).is_vm);
+}
+
 TEST_CASE("absences: a report counts only while its node is gone") {
   observer one;
   CHECK(one.hear({vm_is(condition::crashed)}).empty());

@@ -28,12 +28,13 @@ export const ask = (path, query = {}) =>
     .catch(error => ({ error: failure_of(error) }));
 
 // A refresh costs the node time, so it runs one at a time, about once a second, and not in a hidden tab.
+// A slow one, such as the search of a large table, takes at most a fifth of the time.
 export function paced(refresh) {
   let due = 0;
   return async (...args) => {
     if (performance.now() < due || document.hidden) return;
-    const next = performance.now() + pause_ms;
+    const began = performance.now();
     due = Infinity;
-    await refresh(...args).finally(() => (due = next));
+    await refresh(...args).finally(() => (due = began + Math.max(pause_ms, 5 * (performance.now() - began))));
   };
 }

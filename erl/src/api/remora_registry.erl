@@ -116,25 +116,23 @@ answer({ok, {no, {taken, Pid}}}, Pid) -> {error, already_named};
 answer({ok, {no, {taken, Holder}}}, _) -> {error, {taken, Holder}};
 answer({ok, {no, named}}, _) -> {error, already_named};
 answer({ok, {error, {timeout, Node}}}, _) -> {error, {member_timeout, Node}};
-answer({ok, {error, Busy}}, _) when Busy =:= busy; Busy =:= aborted -> {error, busy};
+answer({ok, {error, Busy}}, _) when Busy =:= busy; Busy =:= aborted; Busy =:= system_limit -> {error, busy};
 answer({ok, _}, _) -> {error, badarg};
 answer({error, Reason}, _) -> {error, Reason}.
 
 %% @equiv unregister(Name, 5_000)
--spec unregister(term()) ->
-    ok | {error, {member_timeout, node()} | busy | badarg | timeout | not_running}.
+-spec unregister(term()) -> ok | {error, {member_timeout, node()} | busy | timeout | not_running}.
 unregister(Name) -> unregister(Name, remora_state:call_timeout()).
 
 %% @doc Removes the registration that the name has when this is called, and never a later one, even if the call times
 %% out or the companion restarts. As with global, a free name is no error.
--spec unregister(term(), timeout()) ->
-    ok | {error, {member_timeout, node()} | busy | badarg | timeout | not_running}.
+-spec unregister(term(), timeout()) -> ok | {error, {member_timeout, node()} | busy | timeout | not_running}.
 unregister(Name, Timeout) ->
     case remora_store:write({unregister_name, Name, any}, Timeout) of
         {ok, ok} -> ok;
         {ok, {error, {timeout, Node}}} -> {error, {member_timeout, Node}};
         {ok, {error, badarg}} -> ok; % No name is that large.
-        {ok, {error, _}} = Refused -> answer(Refused, none);
+        {ok, {error, _}} -> {error, busy};
         {error, _} = Error -> Error
     end.
 

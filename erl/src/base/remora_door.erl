@@ -355,7 +355,8 @@ discover_once(Options) -> {discovery, {once, Options}}.
 singleton_problem(Name, Why) -> {singleton_problem, Name, Why}.
 
 %% From the process that stands for this VM.
--spec app(here | {here, [challenges | certificates | name_lease]} | {ours | theirs, non_neg_integer()}
+-spec app(here | {here, [challenges | certificates | name_lease | reports_end]}
+          | {ours | theirs, non_neg_integer()}
           | {verdict, non_neg_integer(), ok | binary()} | beat | resumed) -> request().
 app(What) -> {app, What}.
 

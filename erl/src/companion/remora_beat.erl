@@ -189,7 +189,7 @@ say(#state{told = true} = State) ->
     _ = tell(beat, State),
     State;
 say(State) ->
-    case tell({here, [challenges, certificates, name_lease]}, State) of
+    case tell({here, [challenges, certificates, name_lease, reports_end]}, State) of
         ok ->
             true = monitor_node(State#state.companion, true),
             _ = note_beat() andalso tell(resumed, State),

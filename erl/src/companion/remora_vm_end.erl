@@ -2,8 +2,8 @@
 %%% or halted reports nothing, and its companion takes that for a crash.
 %%%
 %%% An application stops its companion long before the VM ends, and cannot know then whether it was
-%%% told to or has failed. So the report also goes to the other VMs, which pass it to their
-%%% companions.
+%%% told to or has failed. So the report also goes to the other remora nodes, and to the other VMs,
+%%% which pass it to their hidden companions.
 %%% @private
 -module(remora_vm_end).
 -behaviour(gen_server).
@@ -31,8 +31,10 @@ handle_cast(_Other, Companion) -> {noreply, Companion}.
 -spec terminate(term(), node()) -> ok.
 terminate(_Reason, Companion) ->
     Report = remora_door:condition(node(), condition()),
-    _ = remora_line:send_anyway(Companion, {self(), answered}, Report),
-    _ = [erlang:send({remora_beat, Node}, Report, [noconnect, nosuspend]) || Node <- nodes()],
+    Nodes = nodes(),
+    _ = [remora_line:send_anyway(Node, {self(), answered}, Report)
+         || Node <- lists:usort([Companion | Nodes])],
+    _ = [erlang:send({remora_beat, Node}, Report, [noconnect, nosuspend]) || Node <- Nodes],
     ok.
 
 %% When a permanent application exits, OTP stops the others without `init'.
