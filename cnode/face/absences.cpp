@@ -28,6 +28,11 @@ std::string todo_for_absent(std::optional<swim::condition> cause) {
 
 } // namespace
 
+bool has_returned(subject const& s, swim::member const& member) {
+  auto const since = s.hosts.absences.reached_at(member.node);
+  return since && s.node.now() - *since < member.for_so_long;
+}
+
 std::vector<absent_node> find_absent_nodes(subject const& s, std::vector<swim::member> const& members,
                                            counted_nodes const& counted) {
   std::vector<absent_node> out;
@@ -37,7 +42,7 @@ std::vector<absent_node> find_absent_nodes(subject const& s, std::vector<swim::m
       out.push_back({std::move(one.node), one.is_vm, one.cause, age, one.follows_vm});
   }
   for (auto const& one : members) {
-    if (one.status != swim::status::dead || s.hosts.absences.find(one.node)) continue;
+    if (one.status != swim::status::dead || s.hosts.absences.find(one.node) || has_returned(s, one)) continue;
     // A node that is still connected holds up `global`, whether it counts or not.
     if (s.reaches(one.node) || (counted.counts(one) && one.for_so_long < absence_shown_for))
       out.push_back({one.node, one.kind == swim::kind::beam, std::nullopt, one.for_so_long});

@@ -29,6 +29,9 @@ struct absent_node {
   std::string_view word() const { return cause ? swim::name_of(*cause) : absence_causes.back(); }
 };
 
+// Whether a dead member has connected since its death. Membership learns that later, or never if it is hidden.
+bool has_returned(subject const& s, swim::member const& member);
+
 // VMs come first. The members are sorted by name.
 std::vector<absent_node> find_absent_nodes(subject const& s, std::vector<swim::member> const& members,
                                            counted_nodes const& counted);

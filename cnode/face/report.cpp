@@ -123,6 +123,7 @@ etf::term names_record(hosts::names const& n) {
 bool has_departed(subject const& s, counted_nodes const& counted, swim::member const& member) {
   if (member.status != swim::status::dead) return false;
   if (auto const known = s.hosts.absences.find(member.node)) return known->cause == swim::condition::stopped;
+  if (has_returned(s, member)) return true;
   return member.kind == swim::kind::beam && !counted.counts(member) && !s.reaches(member.node);
 }
 

@@ -6,16 +6,11 @@
 
 #include <fmt/format.h>
 
-#include <chrono>
 #include <set>
 #include <utility>
 #include <variant>
 
 namespace remora::hosts {
-
-namespace {
-constexpr auto vm_reconnects_within = std::chrono::seconds(2);
-} // namespace
 
 struct absences::shared : host {
   using condition = swim::condition;
@@ -29,7 +24,6 @@ struct absences::shared : host {
   std::set<std::string> listeners{}; // These are the connected remora nodes.
   bool has_lifeline = false;
   bool expects_report = false;
-  std::optional<base::time_point> vm_overdue_at{}; // It has closed its connection to this sidecar.
   std::function<void(std::string const&)> ask_epmd{};
 
   std::string own_name() const { return std::string(node().name().text()); }
@@ -64,7 +58,7 @@ struct absences::shared : host {
     listeners.erase(down->node);
     lose(down->node, down->reason);
     if (!has_lifeline && down->node == vm && down->reason == "connection_closed")
-      later([this] { vm_overdue_at = node().now() + vm_reconnects_within; });
+      perform(swim::absences::ask_epmd{vm});
   }
   void note_end_of_vm() {
     if (expects_report) report_vm(condition::crashed);
@@ -96,11 +90,8 @@ struct absences::shared : host {
 
 private:
   void hear(etf::term const& /*message*/) override {}
-  std::optional<base::time_point> next_deadline() const override { return vm_overdue_at; }
-  void tick() override {
-    vm_overdue_at.reset();
-    if (!node().connected(vm)) note_end_of_vm();
-  }
+  std::optional<base::time_point> next_deadline() const override { return std::nullopt; }
+  void tick() override {}
 };
 
 absences::absences(node::core& node, application app, gateway const& way)
@@ -129,6 +120,7 @@ void absences::set_epmd(std::function<void(std::string const&)> ask) const {
   all_->ask_epmd = std::move(ask);
 }
 void absences::is_not_registered(std::string const& node) const {
+  if (node == all_->vm && !all_->node().connected(node)) return all_->note_end_of_vm();
   all_->handle(swim::absences::not_registered{node});
 }
 
@@ -157,6 +149,9 @@ void absences::announce_end(swim::condition is) const { all_->tell_all(all_->own
 
 std::optional<swim::absence> absences::find(std::string_view node) const { return all_->core.find(node); }
 std::vector<swim::absence> absences::all() const { return all_->core.all(); }
+std::optional<base::time_point> absences::reached_at(std::string_view node) const {
+  return all_->core.reached_at(node);
+}
 std::optional<base::time_point> absences::lost_at(std::string_view node) const {
   return all_->core.lost_at(node);
 }

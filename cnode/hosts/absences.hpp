@@ -35,13 +35,14 @@ public:
 
   // The end of a VM that has not promised a report says nothing.
   void expect_report(bool is_promised) const;
-  // The VM holds this node's standard input. Otherwise a closed connection has to stand for its end.
+  // The VM holds this node's standard input. Otherwise epmd has to confirm its end.
   void rely_on_lifeline() const;
   void lifeline_ended() const;                 // That is a crash, unless the VM has reported a stop.
   void announce_end(swim::condition is) const; // This node closes its connections next.
 
   std::optional<swim::absence> find(std::string_view node) const;
   std::vector<swim::absence> all() const;
+  std::optional<base::time_point> reached_at(std::string_view node) const;
   std::optional<base::time_point> lost_at(std::string_view node) const;
 
 private:

@@ -276,7 +276,9 @@ io::asio::awaitable<void> runtime::parts::look_for_lost_node(std::string node) {
   auto lookup = io::lookup(node, options.epmd_port, dns());
   auto const first = co_await (std::move(lookup) || timer.async_wait(io::as_result));
   auto const* const found = std::get_if<io::lookup_result>(&first);
-  if (found != nullptr && found->word == "not_registered" && !leaving)
+  if (found == nullptr || leaving) co_return;
+  // A sidecar's VM may have started epmd in its own container, and has then taken it along.
+  if (found->word == "not_registered" || (found->word == "no_epmd" && core.is_owner(etf::atom(node))))
     enter([&] { installed->absences.is_not_registered(node); });
 }
 

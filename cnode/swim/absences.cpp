@@ -39,7 +39,7 @@ void absences::on(reported const& e) {
 
 // A VM that hangs can still be seen through other nodes, so only its companion ends a hang.
 void absences::on(reached const& e) {
-  bool const is_back = present_.insert(e.node).second;
+  bool const is_back = present_.try_emplace(e.node, now_).second;
   auto const one = records_.find(e.node);
   if (is_back && one != records_.end() && one->second.reported != condition::hangs)
     report(one, condition::running);
@@ -62,18 +62,18 @@ void absences::on(not_registered const& e) {
   auto const one = records_.find(e.node);
   if (!is_unexplained(one)) return;
   auto const partner = partner_of(one);
-  bool const has_stopped = partner != records_.end() && partner->second.reported == condition::stopped;
+  bool const has_stopped = !one->second.is_vm && last_report(one->second.partner) == condition::stopped;
   report(one, has_stopped ? condition::stopped : condition::crashed);
   if (is_unexplained(partner)) effects_.emplace_back(ask_epmd{partner->first});
 }
 
-// A remora node that closes its connection without a report, and has then left epmd, was killed. A VM is
-// judged so only if its companion was killed too, because the report of its stop may have missed this node.
+// A node that would report its end, closes its connection without a report, and has then left epmd, was
+// killed. A VM is judged so only if its companion has ended, because that would otherwise report on it.
 bool absences::is_unexplained(records::iterator one) {
   if (one == records_.end() || present_.contains(one->first)) return false;
   if (!one->second.has_closed || one->second.reported != condition::running) return false;
   auto const partner = partner_of(one);
-  return !one->second.is_vm || (partner != records_.end() && partner->second.shown == condition::crashed);
+  return !one->second.is_vm || (partner != records_.end() && partner->second.shown != condition::running);
 }
 
 absences::records::iterator absences::partner_of(records::iterator one) {
@@ -119,6 +119,11 @@ std::vector<absence> absences::all() const {
   for (auto const& one : records_)
     if (one.second.shown != condition::running) out.push_back(absence_of(one));
   return out;
+}
+
+std::optional<base::time_point> absences::reached_at(std::string_view node) const {
+  auto const one = present_.find(node);
+  return one != present_.end() ? std::optional(one->second) : std::nullopt;
 }
 
 std::optional<base::time_point> absences::lost_at(std::string_view node) const {

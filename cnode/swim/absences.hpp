@@ -13,7 +13,6 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -64,6 +63,7 @@ public:
 
   std::optional<absence> find(std::string_view node) const;
   std::vector<absence> all() const;                   // They are sorted by name.
+  std::optional<base::time_point> reached_at(std::string_view node) const; // It has none while it is gone.
   std::optional<base::time_point> lost_at(std::string_view node) const; // It has none while it is there.
   condition last_report(std::string_view node) const; // It need not have taken effect.
 
@@ -91,7 +91,7 @@ private:
   void forget_oldest();
 
   records records_;
-  std::set<std::string, std::less<>> present_;
+  std::map<std::string, base::time_point, std::less<>> present_; // It has the time of each arrival.
   base::time_point now_{};
   std::vector<effect> effects_;
 };

@@ -35,16 +35,24 @@ stops(Config) ->
     await_text(Config, Observer, ["doctor"], "stopped in order"),
     ?assertMatch(#{<<"problems">> := []}, report(Config, Observer)),
     ?assertEqual(0, absent_count(Observer, "crashed")),
-    [?assertEqual([], logged(Observer, Text)) || Text <- ["is dead", "crashed"]].
+    [?assertEqual([], logged(Observer, Text)) || Text <- ["is dead", "crashed"]],
+    %% Membership goes on listing a visitor as dead if it returns as a hidden node.
+    Hidden = again(Config, Visitor),
+    true = rcall(Hidden, net_kernel, hidden_connect_node, [maps:get(companion, Observer)]),
+    ?assertEqual([], [Text || #{<<"kind">> := <<"member">>, <<"text">> := Text}
+                                  <- maps:get(<<"problems">>, report(Config, Observer))]).
 
 crashes(Config) ->
     Options = ?DISCOVERY#{membership => #{}},
     Observer = observer(Config, Options),
-    [Killed, Halted, Both] = joined(Observer, [patient_cluster:vm(Config, Options) || _ <- "abc"]),
+    [Killed, Halted, Both, Late] =
+        joined(Observer, [patient_cluster:vm(Config, Options) || _ <- "abcd"]),
     crash(Config, Observer, Killed, fun remora_ct:kill/1),
     crash(Config, Observer, Halted, fun(Vm) -> remora_ct:signal("QUIT", Vm) end),
     crash(Config, Observer, Both, fun kill_with_companion/1),
-    ?assertEqual([3, 0], [absent_count(Observer, Cause) || Cause <- ["crashed", "stopped"]]).
+    ok = shim_ct:stop(Late),
+    crash(Config, Observer, Late, fun remora_ct:kill/1),
+    ?assertEqual([4, 0], [absent_count(Observer, Cause) || Cause <- ["crashed", "stopped"]]).
 
 failed_applications(Config) ->
     Observer = observer(Config, ?DISCOVERY),
@@ -62,8 +70,7 @@ without_membership(Config) ->
     crash(Config, Observer, Both, fun kill_with_companion/1),
     ok = remora_ct:signal("TERM", Stopped),
     await_cause(Config, Observer, Stopped, <<"stopped">>),
-    [Name, _] = string:split(atom_to_list(name(Killed)), "@"),
-    Back = patient_cluster:keep(shim_ct:start_vm(Config, "vm", #{name => list_to_atom(Name)})),
+    Back = again(Config, Killed),
     true = rcall(Back, net_kernel, connect_node, [name(Observer)]),
     await_cause(Config, Observer, Killed, none).
 
@@ -170,6 +177,10 @@ with_sidecar(Config, Observer) ->
     {ok, _} = shim_ct:start(Vm, ?DISCOVERY#{binary => {managed_elsewhere, name(Sidecar)},
                                             visibility => visible}),
     {hd(joined(Observer, [Vm])), Sidecar}.
+
+again(Config, Vm) ->
+    [Name, _] = string:split(atom_to_list(name(Vm)), "@"),
+    patient_cluster:keep(shim_ct:start_vm(Config, "vm", #{name => list_to_atom(Name)})).
 
 bare_vm(Config) ->
     Options = (shim_ct:peer_opts(?MODULE, []))#{otp_args => ?TICKTIME},

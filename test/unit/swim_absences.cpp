@@ -114,6 +114,8 @@ TEST_CASE("absences: without a report, only a closed connection and epmd togethe
   CHECK(observer().hear({closed("mate"), absences::reached{"mate"}, no_mate}) == "ask mate;");
   CHECK(observer().hear({vm_is(condition::stopped), closed("vm"), closed("mate"), no_mate}) ==
         "vm stopped;ask mate;mate stopped;");
+  CHECK(observer().hear({absences::reported{"mate", condition::stopped, "mate"}, closed("mate"), closed("vm"),
+                         no_vm}) == "mate stopped;ask vm;vm crashed;");
   CHECK(observer().hear({absences::reached{"plain"}, closed("plain")}).empty());
 }
 

@@ -40,7 +40,8 @@ function shard_legend(kind) {
 }
 
 function key_table(kind) {
-  if (!kind.keys.length) return !kind.silent.length && note('No key has a queue, or has failed in the last hour.');
+  if (!kind.keys.length)
+    return !kind.silent.length && note('No key on these hosts has a queue, or has failed in the last hour.');
   const shown = measures.filter(measure => kind.keys.some(key => key[measure]));
   const rows = kind.keys.map(key => [
     make('button', { type: 'button', 'data-kind': kind.name }, key.key),
