@@ -68,7 +68,7 @@ constexpr std::array reasons_known{
     reason{"no_descriptors", "this node is out of file descriptors", "raise LimitNOFILE, or ulimit -n"},
     reason{"leaving", "this node is shutting down", ""},
     // Why a node is not there.
-    reason{"stopped", "it was shut down on purpose", ""},
+    reason{"stopped", "it has shut down and said so", ""},
     reason{"crashed", "it ended without an orderly stop",
            "it was killed or halted, ran out of memory, or its application failed; see its log, its "
            "erl_crash.dump and the kernel's log"},

@@ -86,7 +86,8 @@ hang(Config, More) ->
     Observer = observer(Config, Options),
     [Vm] = joined(Observer, [patient_cluster:vm(Config, maps:merge(Options, More))]),
     Name = atom_to_list(name(Vm)),
-    await_text(Config, Observer, ["doctor"], "all nodes see each other"),
+    shim_ct:await_global([Observer, Vm]),
+    await_text(Config, Observer, ["probe"], "is ready"),
     remora_ct:freeze(Vm),
     await_cause(Config, Observer, Vm, <<"hangs">>),
     wait_until(fun() -> element(1, command(Config, Observer, ["probe", "--healthy"])) =:= 1 end,
@@ -115,8 +116,13 @@ named_voters(Config) ->
     Vms = [Observer, _, Stopped] = [bare_vm(Config) || _ <- "abc"],
     Voters = [list_to_atom(lists:flatten(string:replace(atom_to_list(name(Vm)), "@", "_remora@")))
               || Vm <- Vms],
-    Options = ?DISCOVERY#{election => #{voters => Voters}},
-    remora_ct:pmap(fun(Vm) -> {ok, _} = shim_ct:start(Vm, Options) end, Vms),
+    Start = fun(Vm) ->
+                    Dir = filename:join(proplists:get_value(priv_dir, Config), name(Vm)),
+                    ok = filelib:ensure_path(Dir),
+                    Election = #{voters => Voters, state_dir => Dir},
+                    {ok, _} = shim_ct:start(Vm, ?DISCOVERY#{election => Election})
+            end,
+    remora_ct:pmap(Start, Vms),
     Asked = #{companion => companion(Observer)},
     await_text(Config, Asked, ["doctor"], "all nodes agree"),
     ok = remora_ct:signal("TERM", Stopped),

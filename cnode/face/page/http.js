@@ -27,14 +27,16 @@ export const ask = (path, query = {}) =>
     .then(answer => answer.json())
     .catch(error => ({ error: failure_of(error) }));
 
+// A slow refresh, such as the search of a large table, runs less often.
+const pause_after = took_ms => Math.min(Math.max(pause_ms, 5 * took_ms), 5 * pause_ms);
+
 // A refresh costs the node time, so it runs one at a time, about once a second, and not in a hidden tab.
-// A slow one, such as the search of a large table, takes at most a fifth of the time.
 export function paced(refresh) {
   let due = 0;
   return async (...args) => {
     if (performance.now() < due || document.hidden) return;
     const began = performance.now();
     due = Infinity;
-    await refresh(...args).finally(() => (due = began + Math.max(pause_ms, 5 * (performance.now() - began))));
+    await refresh(...args).finally(() => (due = began + pause_after(performance.now() - began)));
   };
 }

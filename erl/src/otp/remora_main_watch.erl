@@ -10,6 +10,8 @@
 -export([start/1, stop/0, is_supervisor/1, has_failed/0]).
 -export([init/2, report/3]).
 
+-define(FINISH_MS, 500). % The watch may be waiting for a supervisor that is still starting.
+
 -type activity() :: idle | {child_exited, Reason :: term()} | busy.
 
 %% @doc `Parent' has started remora. It may still be starting its other children.
@@ -62,9 +64,20 @@ ancestry(Pid) ->
 is_supervisor(Pid) -> element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor.
 
 %% @doc Whether the top supervisor has given up, or `main' has crashed. `init' does not show the
-%% exit status with which the VM stops.
+%% exit status with which the VM stops. This ends the watch, so only a stopping VM calls it.
 -spec has_failed() -> boolean().
-has_failed() -> persistent_term:get({?MODULE, has_failed}, false).
+has_failed() ->
+    _ = [finish(Watch) || Watch <- [whereis(?MODULE)], is_pid(Watch)],
+    persistent_term:get({?MODULE, has_failed}, false).
+
+%% The exit of `main' can stop the VM before the watch has read it.
+-spec finish(pid()) -> ok.
+finish(Watch) ->
+    Monitor = monitor(process, Watch),
+    Watch ! finish,
+    receive {'DOWN', Monitor, _, _, _} -> ok
+    after ?FINISH_MS -> ok
+    end.
 
 -spec note_failure() -> ok.
 note_failure() -> persistent_term:put({?MODULE, has_failed}, true).
@@ -116,6 +129,7 @@ await_exit(Top, Activity) ->
         {'DOWN', _, process, _Main, Reason} when Reason =/= normal, Reason =/= shutdown ->
             ok = note_failure(),
             idle;
+        finish -> idle;
         {child_exited, _} = Next -> await_exit(Top, Next);
         Next when Next =:= idle; Next =:= busy -> await_exit(Top, Next)
     end.
