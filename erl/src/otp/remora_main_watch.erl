@@ -70,7 +70,7 @@ has_failed() ->
     _ = [finish(Watch) || Watch <- [whereis(?MODULE)], is_pid(Watch)],
     persistent_term:get({?MODULE, has_failed}, false).
 
-%% The exit of `main' can stop the VM before the watch has read it.
+%% The exit of `main' can stop the VM while the watch still waits for the supervisor.
 -spec finish(pid()) -> ok.
 finish(Watch) ->
     Monitor = monitor(process, Watch),
@@ -90,7 +90,7 @@ init(Top, Main) ->
     Activity = await_exit(Top, idle),
     case has_given_up(Activity, CanFinish) of
         true -> stop_vm_with(Main);
-        false -> ok
+        false -> note_exit(Main)
     end.
 
 %% The function of an earlier watch reports to the same name.
@@ -126,12 +126,23 @@ has_significant_child(Top) ->
 await_exit(Top, Activity) ->
     receive
         {'DOWN', _, process, Top, _} -> Activity;
-        {'DOWN', _, process, _Main, Reason} when Reason =/= normal, Reason =/= shutdown ->
-            ok = note_failure(),
-            idle;
         finish -> idle;
         {child_exited, _} = Next -> await_exit(Top, Next);
         Next when Next =:= idle; Next =:= busy -> await_exit(Top, Next)
+    end.
+
+%% A process that exits tells its monitors one after another, so the news may still be on its way.
+-spec note_exit(Main :: pid()) -> ok.
+note_exit(Main) ->
+    case is_process_alive(Main) of
+        true ->
+            ok;
+        false ->
+            receive
+                {'DOWN', _, process, Main, normal} -> ok;
+                {'DOWN', _, process, Main, shutdown} -> ok;
+                {'DOWN', _, process, Main, _} -> note_failure()
+            end
     end.
 
 %% A supervisor with a significant child also stops when that has finished its work.
