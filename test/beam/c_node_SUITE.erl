@@ -264,6 +264,8 @@ start_crash(Config, Vm = #{node := Node}, Program, Options, Row) ->
     {Counter, start(Config, Program, Arguments, Options)}.
 
 count_after_exit(Node, Count) ->
+    %% The program can have ended before the VM, which has sent its part of the handshake, lists it.
+    wait_until(fun() -> element(2, process_info(self(), message_queue_len)) >= Count end, ?WAIT),
     wait_until(fun() -> not lists:member(Node, nodes(connected)) end, ?WAIT),
     Take = fun Take() -> receive {Sender, N, _} -> [{Sender, N} | Take()] after 0 -> [] end end,
     Got = Take(),

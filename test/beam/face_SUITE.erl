@@ -251,7 +251,11 @@ tools_report_lost_voters(Config) ->
     wait_until(fun() -> probe(Config, ["--healthy", Asked]) =:= {0, Asked ++ " is healthy"} end, ?WAIT),
     ?assertEqual(0, remora_ct:stop(Third)),
     wait_until(fun() -> Says(["status"], "1 of 3 voters cannot be reached") end, ?WAIT),
-    ?assertMatch({1, #{<<"voter">> := <<"wrong">>}}, doctor(Config, [Asked], [])),
+    %% It has stopped in order, and the others still have a leader.
+    wait_until(fun() ->
+                   {Code, Verdicts} = doctor(Config, [Asked], []),
+                   {Code, maps:get(<<"voter">>, Verdicts)} =:= {0, <<"warning">>}
+               end, ?WAIT),
     ?assertEqual(0, remora_ct:stop(Second)),
     [wait_until(fun() -> Says(Command, "there is no leader") end, ?WAIT) || Command <- [["status"], ["status", "--all"], ["probe"]]],
     ?assertMatch({1, #{<<"leader">> := <<"wrong">>}}, doctor(Config, [Asked], [])),

@@ -65,7 +65,7 @@ end_each_process(Config, {Vm, Other} = Vms, How) ->
     ok = rcall(Vm, application, stop, [job]),
     await_released(Vms, Held),
     ok = shim_ct:stop(Other), % Its channel for broadcasts has a process on the first VM.
-    await([], Running).
+    await([remora_vm_end], fun() -> [Role || {Role, _} <- Running()] end). % It awaits the VM's end.
 
 %% A keeper also dies while no supervisor runs, and just before the application stops.
 keepers_are_replaced(Config) ->

@@ -548,7 +548,7 @@ register_port(Config, Name, Port) ->
 
 %% Only the companion knows that the cookie failed, and not a certificate.
 companion_has_another_cookie(Config) ->
-    File = remora_ct:tmp_path(remora_ct:unique("cookie")),
+    File = remora_ct:tmp_path("another_cookie"),
     ok = rcall(peer(1, Config), file, write_file, [File, "another"]),
     ok = rcall(peer(1, Config), file, change_mode, [File, 8#400]),
     ?assertMatch({error, {companion, {cookie_mismatch, _}}},

@@ -100,6 +100,7 @@ handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     {noreply, State};
 handle_info(beat, #state{fired_at = Before} = State) ->
     #state{fired_at = Now} = Next = say(note_hang(State)),
+    ok = remora_vm_end:keep_watching(State#state.companion),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
     {noreply, count_silence(Now - Before, note_progress(Before, Next))};
 handle_info({condition, _Vm, _Condition} = Report, State) -> % Another VM ends (remora_vm_end).
