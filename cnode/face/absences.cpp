@@ -47,7 +47,7 @@ std::vector<absent_node> find_absent_nodes(subject const& s, std::vector<swim::m
     if (s.reaches(one.node) || (counted.counts(one) && one.for_so_long < absence_shown_for))
       out.push_back({one.node, one.kind == swim::kind::beam, std::nullopt, one.for_so_long});
   }
-  std::ranges::stable_partition(out, &absent_node::is_vm);
+  std::stable_partition(out.begin(), out.end(), [](absent_node const& one) { return one.is_vm; });
   return out;
 }
 

@@ -20,7 +20,7 @@ struct absences::shared : host {
 
   gateway way;
   swim::absences core{};
-  std::string vm{}; // It stays after the VM has gone.
+  std::string vm{};                  // It stays after the VM has gone.
   std::set<std::string> listeners{}; // These are the connected remora nodes.
   bool has_lifeline = false;
   bool expects_report = false;

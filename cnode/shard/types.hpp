@@ -58,7 +58,7 @@ struct view {
   std::vector<grant> run{};
   std::vector<grant> close{};
   std::vector<route> routes{};
-  std::string problem{}; // It says why shards lack an owner or a leader, or why this node is refused.
+  std::string problem{};     // It says why shards lack an owner or a leader, or why this node is refused.
   bool lacks_leader = false; // That is the problem.
   bool is_refused = false;
   // Rebalancing waits for busy entities, and a drain does not. Without a successor, queues cannot move.

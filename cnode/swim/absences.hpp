@@ -62,10 +62,10 @@ public:
   std::vector<effect> handle(event const& e, base::time_point now);
 
   std::optional<absence> find(std::string_view node) const;
-  std::vector<absence> all() const;                   // They are sorted by name.
+  std::vector<absence> all() const;                                        // They are sorted by name.
   std::optional<base::time_point> reached_at(std::string_view node) const; // It has none while it is gone.
-  std::optional<base::time_point> lost_at(std::string_view node) const; // It has none while it is there.
-  condition last_report(std::string_view node) const; // It need not have taken effect.
+  std::optional<base::time_point> lost_at(std::string_view node) const;    // It has none while it is there.
+  condition last_report(std::string_view node) const;                      // It need not have taken effect.
 
 private:
   struct record {
