@@ -223,7 +223,7 @@ tls_sends_outlast_a_crash(Config) ->
     Certificate = authority:issue(authority(Config), "node", #{}),
     Tls = tls_option(Certificate),
     with_vm(Config, #{tls => Certificate}, fun(Vm) ->
-        [crash(Config, Vm, ei_crash_relinked, Tls, Row) || Row <- crashes()],
+        [crash_when_connected(Config, Vm, Tls, Row) || Row <- crashes()],
         hang_and_crash(Config, Vm, Tls, [20_000_000, 2, timeout, retries, 9])
     end).
 
@@ -235,6 +235,15 @@ crashes() ->
 crash(Config, Vm, Program, Options, Row) ->
     {Counter, Started} = start_crash(Config, Vm, Program, Options, Row),
     await_count(Vm, Counter, Started).
+
+%% OTP's TLS distribution drops a connection whose socket closes before the VM has set it up.
+crash_when_connected(Config, Vm, Options, Row) ->
+    {Counter, Program} = start_crash(Config, Vm, ei_crash_relinked, Options, Row ++ [waits]),
+    #{node := Node} = Program,
+    {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
+    wait_until(fun() -> lists:member(Node, rcall(Vm, erlang, nodes, [connected])) end, ?WAIT),
+    ok = remora_ct:signal("USR1", Program),
+    await_count(Vm, Counter, Program).
 
 %% The last two sizes exceed the kernel's buffer, so those sends fail after they have begun.
 a_hung_peer_gets_what_was_sent(Config) ->
@@ -264,8 +273,6 @@ start_crash(Config, Vm = #{node := Node}, Program, Options, Row) ->
     {Counter, start(Config, Program, Arguments, Options)}.
 
 count_after_exit(Node, Count) ->
-    %% The program can have ended before the VM, which has sent its part of the handshake, lists it.
-    wait_until(fun() -> element(2, process_info(self(), message_queue_len)) >= Count end, ?WAIT),
     wait_until(fun() -> not lists:member(Node, nodes(connected)) end, ?WAIT),
     Take = fun Take() -> receive {Sender, N, _} -> [{Sender, N} | Take()] after 0 -> [] end end,
     Got = Take(),

@@ -1,7 +1,8 @@
 /* Sends {Sender, Number, Bytes}, prints how many sends have succeeded, and ends without its exit handlers.
- *   ei_crash NAME@127.0.0.1 PEER PROCESS BYTES COUNT LIMIT SENDERS END, with the cookie in REMORA_COOKIE
+ *   ei_crash NAME@127.0.0.1 PEER PROCESS BYTES COUNT LIMIT SENDERS END [waits], with the cookie in REMORA_COOKIE
  * LIMIT is none, timeout or nonblocking. SENDERS is one, threads or child, which repeat a failed send. With gives_up
- * or retries, the sends begin at SIGUSR1, when the peer is stopped. END is a signal, or 0 for _exit. */
+ * or retries, the sends begin at SIGUSR1, when the peer is stopped. END is a signal, or 0 for _exit.
+ * With `waits`, the sends of the other SENDERS begin at SIGUSR1 too. */
 #include <ei.h>
 
 #include <fcntl.h>
@@ -71,10 +72,14 @@ static long send_from_child(void) {
 
 static void say(char const* line) { REQUIRE(puts(line) >= 0 && fflush(stdout) == 0); }
 
-static long send_until_failure(sigset_t const* go) {
+static void await(sigset_t const* go) {
   int got = 0;
   say("connected");
   REQUIRE(sigwait(go, &got) == 0);
+}
+
+static long send_until_failure(sigset_t const* go) {
+  await(go);
   long sent = 0;
   while (send_one(0, sent + 1)) ++sent;
   return sent;
@@ -99,7 +104,7 @@ int main(int argc, char** argv) {
   sigset_t go;
   REQUIRE(sigemptyset(&go) == 0 && sigaddset(&go, SIGUSR1) == 0);
   REQUIRE(pthread_sigmask(SIG_BLOCK, &go, NULL) == 0 && setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) == 0);
-  REQUIRE(argc == 9 && ei_init() == 0);
+  REQUIRE((argc == 9 || argc == 10) && ei_init() == 0);
   char* const alive = strndup(argv[1], strcspn(argv[1], "@"));
   REQUIRE(ei_connect_xinit(&node, "127.0.0.1", alive, argv[1], NULL, getenv("REMORA_COOKIE"), 1) == 0);
   fd = ei_connect(&node, argv[2]);
@@ -110,6 +115,7 @@ int main(int argc, char** argv) {
   REQUIRE(fd >= 0 && bytes != NULL);
   if (strcmp(argv[6], "timeout") == 0) timeout = timeout_ms;
   if (strcmp(argv[6], "nonblocking") == 0) REQUIRE(fcntl(fd, F_SETFL, O_NONBLOCK) == 0);
+  if (argc == 10) await(&go);
   REQUIRE(printf("%ld\n", send_by(argv[7], &go)) > 0 && fflush(stdout) == 0);
   _exit(raise((int)strtol(argv[8], NULL, 10)));
 }
