@@ -180,6 +180,8 @@ pub fn an_idle_relay_exits_with_its_owners_reason_test() {
   let down =
     process.new_selector()
     |> process.select_specific_monitor(process.monitor(relay), fn(down) { down })
+  // The answer follows the monitor, which the owner's exit could overtake.
+  process_info(relay, atom.create("monitored_by"))
   tests.exit_pid(owner, tests.term("tired"))
   let assert Ok(process.ProcessDown(_, _, process.Abnormal(reason))) =
     process.selector_receive(down, 20_000)
@@ -297,7 +299,7 @@ pub fn a_backlog_costs_an_owner_that_traps_no_other_name_test() {
 }
 
 @external(erlang, "erlang", "process_info")
-fn process_info(pid: Pid, item: atom.Atom) -> #(atom.Atom, Int)
+fn process_info(pid: Pid, item: atom.Atom) -> #(atom.Atom, a)
 
 pub fn an_idle_relay_keeps_no_message_test() {
   use way <- list.each(ways())
