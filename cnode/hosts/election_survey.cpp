@@ -19,9 +19,11 @@ namespace {
 using raft::inquiry_outcome;
 
 // Only a node that runs can end a dial in one of these ways, or a proxy that may hide one.
-constexpr std::array<std::string_view, 10> refusal_words{
-    "bad_cookie",  "handshake_closed", "other_cluster", "tls",          "wrong_name",
-    "not_allowed", "not_proved",       "name_in_use",   "foreign_user", node::closed_unanswered};
+// Just after a loss, the driver says connection_closed for a port that closes unanswered.
+constexpr std::array<std::string_view, 11> refusal_words{
+    "bad_cookie",   "handshake_closed",      "other_cluster",    "tls",
+    "wrong_name",   "not_allowed",           "not_proved",       "name_in_use",
+    "foreign_user", node::closed_unanswered, "connection_closed"};
 
 // Only epmd's own word suggests that a node does not run. A closed port may be a firewall, or an epmd that has exited.
 raft::inquiry_answer read_failed_dial(raft::inquiry const& what, node::no_connection const& why) {
