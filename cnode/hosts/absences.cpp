@@ -85,7 +85,7 @@ struct absences::shared : host {
   void tell(std::string const& peer, std::string const& about, condition is) {
     if (!running() || !node().connected(peer)) return;
     auto const report = etf::make(etf::tup(etf::am("condition"), etf::am(about), etf::am(swim::name_of(is))));
-    self().send({"remora", peer}, etf::make(etf::tup(etf::am("$gen_cast"), *report)), false);
+    self().cast({"remora", peer}, *report);
   }
 
 private:
